@@ -7,7 +7,7 @@ use std::time::Duration;
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-/// What happens at a fault point. Written `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `exit`.
+/// What happens at a fault point. Written `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `duplicate`, `exit`.
 #[derive(Debug, Clone, Display, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Effect {
@@ -26,6 +26,9 @@ pub enum Effect {
     /// Abort the process.
     #[display("exit")]
     Exit,
+    /// Send the request twice at the same moment. Only a point that sends a request can do this.
+    #[display("duplicate")]
+    Duplicate,
 }
 
 /// The longest delay or pause.
@@ -50,11 +53,12 @@ impl FromStr for Effect {
                 status.parse().ok().filter(|s| (400..600).contains(s)).map(Self::Error)
             }
             None if text == "drop-reply" => Some(Self::DropReply),
+            None if text == "duplicate" => Some(Self::Duplicate),
             None if text == "exit" => Some(Self::Exit),
             _ => None,
         };
         known.ok_or_else(|| {
-            "an effect is delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), drop-reply or exit".to_owned()
+            "an effect is delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), drop-reply, duplicate or exit".to_owned()
         })
     }
 }
@@ -126,6 +130,7 @@ mod tests {
             "inventory.critical-section=delay=500ms",
             "billing.after-capture=drop-reply@50",
             "checkout.after-authorize=exit",
+            "checkout.payment-request=duplicate",
             "raft.peer/2=error=503",
         ] {
             assert_eq!(text.parse::<FaultSpec>().expect(text).to_string(), text);

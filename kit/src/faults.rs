@@ -10,6 +10,7 @@
 //! | `pause=6s` | waits, and first stops what keeps the lock alive ([`Hit::on_pause`]) |
 //! | `error=503` | returns a [`Problem`] |
 //! | `drop-reply` | continues, but the response is lost |
+//! | `duplicate` | continues; a point that sends a request sends it twice |
 //! | `exit` | aborts the process, as `kill -9` does |
 //!
 //! Whether a fault fires depends on the seed of its rule and on the number of the hit, not on the clock. So the same seed
@@ -36,7 +37,7 @@ use crate::problem::Problem;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
-    /// `delay=500ms`, `pause=6s`, `error=503`, `drop-reply` or `exit`.
+    /// `delay=500ms`, `pause=6s`, `error=503`, `drop-reply`, `duplicate` or `exit`.
     #[schema(value_type = String, example = "delay=500ms")]
     pub effect: Effect,
     /// How often, 1 to 100.
@@ -277,6 +278,7 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
             }
             Effect::Error(status) => return Err(injected(self.point, *status)),
             Effect::DropReply => self.request.drop_reply(),
+            Effect::Duplicate => {}
             Effect::Exit => std::process::abort(),
         }
         Ok(Some(effect))

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use guard::ChargeArgs;
 use service_kit::ServiceArgs;
 use service_kit::args::ms;
 use ticketing_types::Strategy;
@@ -21,6 +22,14 @@ pub struct Config {
     /// Strategy for requests without a `Lock-Strategy` header
     #[arg(long, env = "STRATEGY", default_value = "raft")]
     pub strategy: Strategy,
+
+    /// The lock cluster that protects the money.
+    #[command(flatten)]
+    pub locks: ChargeArgs,
+
+    /// How long a request waits for a lock, in milliseconds
+    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
+    pub lock_wait: Duration,
 
     /// URLs of the card gateway, comma-separated
     #[arg(long, env = "GATEWAY_URLS", value_delimiter = ',', default_value = "http://127.0.0.1:8401")]

@@ -47,7 +47,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 }
 
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
-    let Config { service, strategy, gateway_urls, settle_after, settle_every } = config;
+    let Config { service, strategy, gateway_urls, settle_after, settle_every, .. } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, CALL_TIMEOUT)?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::builder::{RangedU64ValueParser, TypedValueParser as _};
+use guard::ChargeArgs;
 use service_kit::ServiceArgs;
 use service_kit::args::ms;
 use ticketing_types::{HoldTtlMs, Strategy};
@@ -23,7 +24,11 @@ pub struct Config {
     #[arg(long, env = "STRATEGY", default_value = "raft")]
     pub strategy: Strategy,
 
-    /// How long inventory may wait for a lock, in milliseconds: its LOCK_WAIT_MS
+    /// The lock cluster that protects the money.
+    #[command(flatten)]
+    pub locks: ChargeArgs,
+
+    /// How long a request waits for a lock, in milliseconds. Give inventory and billing the same value
     #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
     pub lock_wait: Duration,
 

@@ -48,6 +48,34 @@ pub struct GuardArgs {
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
     #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
     pub session_ttl: Duration,
+
+    /// Whether a lock is passed on inside an instance.
+    #[command(flatten)]
+    pub passing: PassingArgs,
+}
+
+/// Whether a lock is passed on inside an instance. It applies to the lock cluster, Redis, etcd and Consul alike.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct PassingArgs {
+    /// How long an inventory instance may pass a lock from one of its requests to the next before it releases the lock,
+    /// in milliseconds. 0: each request gets its own grant
+    #[arg(long = "lock-pass-on-ms", env = "LOCK_PASS_ON_MS", default_value = "25", value_parser = ms(0..=1_000))]
+    pub pass_on: Duration,
+}
+
+/// How checkout and billing reach the lock cluster. They also work without one.
+#[derive(Debug, Clone, clap::Args)]
+#[command(mut_arg("lock_urls", |arg| arg.default_value(None::<&str>).help(
+    "Client URLs of the lock nodes, comma-separated [default: none; the charge strategy is then `unique`]"
+)))]
+pub struct ChargeArgs {
+    /// How to reach the lock cluster.
+    #[command(flatten)]
+    pub cluster: LockArgs,
+
+    /// How long the lock cluster keeps the locks of an instance that stopped responding, in milliseconds
+    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
+    pub session_ttl: Duration,
 }
 
 impl GuardArgs {

@@ -34,7 +34,7 @@ mod guards;
 mod queue;
 mod strategy;
 
-pub use args::{GuardArgs, RivalArgs};
+pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 pub use attempts::{Attempts, pause_after};
 pub use error::GuardError;
 pub use guards::{Entry, Guards, WriteRule};

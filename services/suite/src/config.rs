@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::builder::FalseyValueParser;
-use guard::{GuardArgs, RivalArgs};
+use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, PresenterArgs, Secret, ServiceArgs};
@@ -108,6 +108,10 @@ pub struct SuiteConfig {
     #[command(flatten)]
     pub rivals: RivalArgs,
 
+    /// Whether a lock is passed on inside an instance.
+    #[command(flatten)]
+    pub passing: PassingArgs,
+
     /// Refuse injected faults. They are allowed by default, because this is a demonstration
     #[arg(long, env = "NO_FAULTS", value_parser = FalseyValueParser::new())]
     pub no_faults: bool,
@@ -174,6 +178,7 @@ impl SuiteConfig {
                 strategy: self.strategy,
                 cluster: self.cluster(),
                 rivals: self.rivals.clone(),
+                passing: self.passing,
                 ..defaults()
             },
             ..defaults()
@@ -184,6 +189,7 @@ impl SuiteConfig {
         billing::Config {
             service: self.service("billing", instance, self.ports.billing[instance]),
             strategy: self.strategy,
+            locks: ChargeArgs { cluster: self.cluster(), ..defaults() },
             gateway_urls: urls(&[self.ports.gateway]),
             ..defaults()
         }
@@ -193,6 +199,7 @@ impl SuiteConfig {
         checkout::Config {
             service: self.service("checkout", instance, self.ports.checkout[instance]),
             strategy: self.strategy,
+            locks: ChargeArgs { cluster: self.cluster(), ..defaults() },
             inventory_urls: urls(&self.ports.inventory),
             billing_urls: urls(&self.ports.billing),
             ..defaults()

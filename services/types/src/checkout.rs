@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::billing::Card;
 use crate::inventory::Ticket;
-use crate::{Buyer, Cart, Money, PaymentKey, PurchaseId, Strategy};
+use crate::{Buyer, Cart, ChargeStrategy, Money, PaymentKey, PurchaseId, Strategy};
 
 /// `POST /v1/purchases`, with an `Idempotency-Key` header.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -70,6 +70,9 @@ pub struct PurchaseView {
     /// Why it was rejected: the slug of the problem (`sold-out`, `payment-declined`, …).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// How the money was protected. Missing in answers that version 0.1 has stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
     pub timings: PurchaseTimings,
 }

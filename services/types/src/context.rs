@@ -10,14 +10,16 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use service_kit::extract::parse_header;
 use service_kit::{Problem, RequestFault};
 
-use crate::{PaymentKey, Strategy, header};
+use crate::{ChargeStrategy, PaymentKey, Strategy, header};
 
 /// What travels with a request. Workers start with the [`Default`].
 #[derive(Debug, Clone, Default)]
 pub struct CallContext {
     /// How critical sections are guarded. `None`: as the service is configured.
     pub strategy: Option<Strategy>,
-    /// How payment keys are made. `None`: the default of the strategy.
+    /// How the money is protected. `None`: the default of the strategy.
+    pub charge_strategy: Option<ChargeStrategy>,
+    /// How payment keys are made. `None`: stable keys.
     pub payment_key: Option<PaymentKey>,
     /// A fault for this request alone.
     pub fault: RequestFault,
@@ -50,9 +52,10 @@ impl CallContext {
 /// The headers of a call to the next service.
 impl From<&CallContext> for HeaderMap {
     fn from(context: &CallContext) -> Self {
-        let CallContext { strategy, payment_key, fault, traceparent } = context;
+        let CallContext { strategy, charge_strategy, payment_key, fault, traceparent } = context;
         let values = [
             (header::LOCK_STRATEGY, strategy.map(|strategy| strategy.to_string())),
+            (header::CHARGE_STRATEGY, charge_strategy.map(|strategy| strategy.to_string())),
             (header::PAYMENT_KEY, payment_key.map(|key| key.to_string())),
             (header::FAULT, fault.spec.as_ref().map(ToString::to_string)),
             (header::TRACEPARENT, traceparent.clone()),
@@ -72,11 +75,16 @@ impl<'a> From<&'a CallContext> for &'a RequestFault {
 
 /// Parses a strategy, or returns 400 `unknown-strategy` with the known ones.
 pub fn parse_strategy(text: &str) -> Result<Strategy, Problem> {
-    text.parse().map_err(|_| {
-        Problem::new(StatusCode::BAD_REQUEST, "unknown-strategy")
-            .detail(format!("there is no strategy {text:?}"))
-            .with("known", Strategy::ALL.iter().map(|strategy| strategy.name()).collect::<Vec<_>>())
-    })
+    text.parse().map_err(|_| unknown("strategy", text).with("known", Strategy::ALL))
+}
+
+/// Parses a charge strategy, or returns 400 `unknown-strategy` with the known ones.
+pub fn parse_charge_strategy(text: &str) -> Result<ChargeStrategy, Problem> {
+    text.parse().map_err(|_| unknown("charge strategy", text).with("known", ChargeStrategy::ALL))
+}
+
+fn unknown(kind: &str, text: &str) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "unknown-strategy").detail(format!("there is no {kind} {text:?}"))
 }
 
 /// Checks for `00-<32 hex>-<16 hex>-<2 hex>`, lower case, ids not all zero.
@@ -102,10 +110,12 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let strategy: Option<String> = parse_header(&parts.headers, header::LOCK_STRATEGY)?;
+        let charge_strategy: Option<String> = parse_header(&parts.headers, header::CHARGE_STRATEGY)?;
         // The standard requires a new trace in place of an invalid one.
         let traceparent = parse_header(&parts.headers, header::TRACEPARENT).ok().flatten();
         Ok(Self {
             strategy: strategy.as_deref().map(parse_strategy).transpose()?,
+            charge_strategy: charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
             payment_key: parse_header(&parts.headers, header::PAYMENT_KEY)?,
             fault: RequestFault::from_request_parts(parts, state).await?,
             traceparent: traceparent

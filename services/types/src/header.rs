@@ -5,6 +5,8 @@ pub use service_kit::service::TRACEPARENT;
 
 /// Names the strategy: `Lock-Strategy: raft`.
 pub const LOCK_STRATEGY: &str = "lock-strategy";
+/// Names the protection of the money: `Charge-Strategy: raft`.
+pub const CHARGE_STRATEGY: &str = "charge-strategy";
 /// Says how payment keys are made: `Payment-Key: stable`.
 pub const PAYMENT_KEY: &str = "payment-key";
 /// The client's key of one purchase (draft-ietf-httpapi-idempotency-key-header).

@@ -38,7 +38,7 @@ pub use id::{Buyer, EventId, HoldId, PaymentId, PurchaseId, RefundId, TicketId};
 pub use idempotency::IdempotencyKey;
 pub use money::{Currency, Money};
 pub use service_kit::{Effect, FaultSpec};
-pub use strategy::{PaymentKey, Strategy};
+pub use strategy::{ChargeStrategy, PaymentKey, Strategy};
 
 /// Why a value was refused, for the person who sent it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

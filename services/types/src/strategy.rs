@@ -1,4 +1,4 @@
-//! How a critical section is guarded, and how the keys of payments are made: the two switches of the laboratory.
+//! The three switches of the laboratory: what protects the seats, what protects the money, and how payment keys are made.
 
 use std::fmt;
 use std::str::FromStr;
@@ -65,7 +65,7 @@ macro_rules! names {
 }
 
 names!(
-    /// How a critical section is guarded. Sent in the `Lock-Strategy` header.
+    /// How inventory protects the seats. Sent in the `Lock-Strategy` header.
     Strategy {
         /// No guard: shows the race.
         None = "none",
@@ -103,18 +103,48 @@ impl Strategy {
         !matches!(self, Self::None | Self::Process | Self::RaftUnfenced | Self::RaftEarly | Self::Redis)
     }
 
-    /// Whether a unique index allows one purchase per key and one payment per id. `none` and `process` show what
-    /// happens without it.
-    pub fn has_unique_index(self) -> bool {
-        !matches!(self, Self::None | Self::Process)
+    /// Returns how the money is protected if the request does not say.
+    pub fn default_charge_strategy(self) -> ChargeStrategy {
+        match self {
+            Self::None => ChargeStrategy::None,
+            Self::Process => ChargeStrategy::Process,
+            Self::Raft | Self::RaftUnfenced | Self::RaftEarly | Self::RaftGlobal => ChargeStrategy::Raft,
+            _ => ChargeStrategy::Unique,
+        }
     }
 
-    /// How payment keys are made if the request does not say.
+    /// Whether [`Strategy::default_charge_strategy`] allows only one purchase per key and one payment per id.
+    pub fn has_unique_index(self) -> bool {
+        self.default_charge_strategy().promises()
+    }
+
+    /// Returns how payment keys are made if the request does not say. It is the same for all strategies, so that a
+    /// comparison of two strategies does not also compare two kinds of keys.
     pub fn default_payment_key(self) -> PaymentKey {
-        match self {
-            Self::None => PaymentKey::Fresh,
-            _ => PaymentKey::Stable,
-        }
+        PaymentKey::Stable
+    }
+}
+
+names!(
+    /// How checkout and billing prevent a double charge. Sent in the `Charge-Strategy` header.
+    ChargeStrategy {
+        /// No guard: shows the race.
+        None = "none",
+        /// One mutex per instance: right with one instance, wrong with two.
+        Process = "process",
+        /// The lock cluster; the write also checks the fencing token.
+        Raft = "raft",
+        /// The lock cluster without that check: shows what a paused holder does.
+        RaftUnfenced = "raft-unfenced",
+        /// No lock: the database accepts one row for each key.
+        Unique = "unique",
+    }
+);
+
+impl ChargeStrategy {
+    /// Whether this strategy promises one purchase per key and one payment per id, also if a holder is paused.
+    pub fn promises(self) -> bool {
+        matches!(self, Self::Raft | Self::Unique)
     }
 }
 
@@ -165,10 +195,15 @@ mod tests {
     }
 
     #[test]
-    fn only_none_makes_fresh_payment_keys_unasked() {
+    fn a_strategy_implies_the_protection_of_the_money_but_never_fresh_payment_keys() {
         for &strategy in Strategy::ALL {
-            let fresh = strategy.default_payment_key() == PaymentKey::Fresh;
-            assert_eq!(fresh, strategy == Strategy::None);
+            let expected = match strategy.name() {
+                name @ ("none" | "process") => name,
+                name if name.starts_with("raft") => "raft",
+                _ => "unique",
+            };
+            assert_eq!(strategy.default_charge_strategy().name(), expected);
+            assert_eq!(strategy.default_payment_key(), PaymentKey::Stable);
         }
     }
 }

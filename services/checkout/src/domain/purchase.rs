@@ -116,6 +116,7 @@ impl Purchase {
             tickets: self.saga.tickets().to_vec(),
             amount: self.saga.amount(),
             reason: self.saga.rejection().map(|why| why.slug.clone()),
+            charge_strategy: None,
             timings: self.timings,
         }
     }
