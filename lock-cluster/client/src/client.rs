@@ -146,6 +146,16 @@ impl LockClient {
         timeout_at(deadline, attempt.release()).await.map_err(late)?
     }
 
+    /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write because it has
+    /// seen this token: a cluster that has lost its data counts from a lower one.
+    pub fn raise_token_floor(&self, token: u64) {
+        let is_news = self.inner.highest_token.fetch_max(token, Ordering::Relaxed) < token;
+        // The cluster learns the floor when a session is opened. Grants of the old session continue.
+        if is_news && let Some(session) = self.inner.session() {
+            session.change(rules::Session::retire);
+        }
+    }
+
     /// The id of the open session. It is a secret of this client: with it, others could end the session.
     pub fn session_id(&self) -> Option<Uuid> {
         self.inner.session().filter(|session| !session.is_lost()).map(|session| session.id.get())
