@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::http::HeaderValue;
-use clap::builder::{FalseyValueParser, RangedU64ValueParser, TypedValueParser};
+use clap::builder::{FalseyValueParser, TypedValueParser};
 
-use crate::{Hosts, Secret, bearer};
+use crate::{Hosts, Secret, bearer, input};
 
 /// How logs are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -59,7 +59,7 @@ pub struct ServiceArgs {
     pub hosts: Hosts,
 
     /// Database (sqlite://PATH or postgres://…), created if it does not exist. All instances of a service share it
-    #[arg(long, env = "DATABASE_URL", default_value = "")]
+    #[arg(long, env = "DATABASE_URL", hide_env_values = true, default_value = "")]
     pub database_url: String,
 
     /// Allow requests to inject faults (the `Fault` header and /v1/faults). Not for production
@@ -133,9 +133,15 @@ pub fn defaults<A: clap::Args>() -> A {
     A::from_arg_matches(&command.get_matches_from(["defaults"])).expect("every flag has a default")
 }
 
-/// Parses a duration in milliseconds.
+/// Parses a duration within a range of milliseconds. A number without a unit means milliseconds.
 pub fn ms(range: RangeInclusive<u64>) -> impl TypedValueParser<Value = Duration> {
-    RangedU64ValueParser::<u64>::new().range(range).map(Duration::from_millis)
+    move |text: &str| -> Result<Duration, String> {
+        let time = text.trim().parse().map(Duration::from_millis).or_else(|_| input::duration(text))?;
+        match u64::try_from(time.as_millis()) {
+            Ok(ms) if range.contains(&ms) => Ok(time),
+            _ => Err(format!("expected {} to {} milliseconds", range.start(), range.end())),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -35,12 +35,7 @@ pub enum Effect {
 const FAULT_WAIT_MAX: Duration = Duration::from_secs(300);
 
 fn duration(text: &str) -> Option<Duration> {
-    let (number, unit_ms) = match text.strip_suffix("ms") {
-        Some(number) => (number, 1),
-        None => (text.strip_suffix('s')?, 1000),
-    };
-    let wait = Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(unit_ms)?);
-    (wait <= FAULT_WAIT_MAX).then_some(wait)
+    crate::input::duration(text).ok().filter(|wait| *wait <= FAULT_WAIT_MAX)
 }
 
 impl FromStr for Effect {

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`problem`] | every error is RFC 9457 `application/problem+json` |
 //! | [`extract`] | parses bodies, paths and queries, or says which field is wrong |
+//! | [`input`] | durations and URLs as people type them |
 //! | [`hosts`] | refuses requests that a foreign web page may have sent |
 //! | [`peer`] | calls another service; the outcome is done, not done or **unknown** |
 //! | [`Outgoing`] | one request to one instance, over the network or inside this process |
@@ -38,6 +39,7 @@ pub mod extract;
 pub mod faults;
 mod health;
 pub mod hosts;
+pub mod input;
 pub mod limits;
 pub mod machine;
 pub mod metrics;
@@ -62,7 +64,7 @@ pub use hosts::Hosts;
 pub use machine::Machine;
 pub use metrics::Metrics;
 pub use outgoing::{NoResponse, Outgoing};
-pub use peer::{Answer, CallError, Peer, http_client};
+pub use peer::{Answer, CallError, Peer, http_client, http_client_builder};
 pub use ports::free_ports;
 pub use problem::{FieldError, Problem};
 pub use seats::{Seat, Seats};

@@ -9,11 +9,11 @@
 //! A peer has several instances over one database. Calls alternate between them. An instance that refuses the connection is
 //! skipped.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{anyhow, ensure};
 use bytes::Bytes;
 use http::{HeaderValue, Response};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -23,15 +23,14 @@ use serde::de::DeserializeOwned;
 
 use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
-use crate::traces;
+use crate::{input, traces};
 
 /// The pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
 pub fn http_client() -> reqwest::Client {
-    reqwest::Client::builder()
-        .no_proxy() // the proxy of the environment must not see these calls
+    http_client_builder()
         .redirect(reqwest::redirect::Policy::none())
         .tcp_nodelay(true)
         .connect_timeout(Duration::from_secs(1))
@@ -39,7 +38,15 @@ pub fn http_client() -> reqwest::Client {
         // Shorter than the server's: a call on a connection that the server just closed has an unknown outcome.
         .pool_idle_timeout(Duration::from_secs(20))
         .build()
-        .expect("a client without TLS reads nothing from the system")
+        .expect("the builder has checked the certificates")
+}
+
+/// Begins a client that ignores the proxy variables of the environment, and works without CA certificates.
+pub fn http_client_builder() -> reqwest::ClientBuilder {
+    // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
+    static HAS_CERTIFICATES: LazyLock<bool> = LazyLock::new(|| reqwest::Client::builder().build().is_ok());
+    let builder = reqwest::Client::builder().no_proxy();
+    if *HAS_CERTIFICATES { builder } else { builder.tls_certs_only([]) }
 }
 
 /// Why a call did not succeed, by what the caller can do next.
@@ -122,12 +129,12 @@ impl Peer {
         timeout: Duration,
     ) -> anyhow::Result<Self> {
         ensure!(!base_urls.is_empty(), "no URL is configured for {name}");
-        for url in base_urls {
-            let url: reqwest::Url =
-                url.parse().with_context(|| format!("{url:?} is not a valid URL for {name}"))?;
-            ensure!(url.scheme() == "http", "the URL of {name} must start with http://, not {url}");
+        let base_urls: Result<Vec<_>, _> = base_urls.iter().map(|url| input::http_url(url)).collect();
+        let base_urls = base_urls.map_err(|why| anyhow!("the URL for {name} is not valid: {why}"))?;
+        for url in &base_urls {
+            let shown = input::without_password(url);
+            ensure!(url.starts_with("http://"), "the URL of {name} must start with http://, not {shown}");
         }
-        let base_urls = base_urls.iter().map(|url| url.trim_end_matches('/').to_owned()).collect::<Vec<_>>();
         let next = AtomicUsize::new(rand::random_range(0..base_urls.len()));
         Ok(Self { inner: Arc::new(Inner { name, base_urls, next, http: http.clone(), timeout }) })
     }

@@ -14,7 +14,8 @@ impl Secret {
     /// Creates a secret. Returns `None` if the text is empty or blank.
     pub fn new(text: impl Into<String>) -> Option<Self> {
         let text = text.into();
-        let trimmed = text.trim();
+        // Some editors begin a file with a byte order mark.
+        let trimmed = text.trim_start_matches('\u{feff}').trim();
         (!trimmed.is_empty()).then(|| Self(trimmed.to_owned()))
     }
 
@@ -77,7 +78,7 @@ mod tests {
         let file = dir.path().join("secret");
         std::fs::write(&file, "  \n").unwrap();
         assert!(Secret::read(Some(&file), "UNUSED").is_err());
-        std::fs::write(&file, "the secret\n").unwrap();
+        std::fs::write(&file, "\u{feff}the secret\r\n").unwrap();
         assert_eq!(Secret::read(Some(&file), "UNUSED").unwrap(), Secret::new("the secret"));
         assert!(Secret::read(Some(&dir.path().join("missing")), "UNUSED").is_err());
         assert_eq!(Secret::from_flag(file.to_str().unwrap()).unwrap(), Secret::new("the secret"));

@@ -9,6 +9,7 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use rand::RngExt as _;
+use service_kit::input::without_password;
 use sqlx::migrate::Migrator;
 use tokio::time::{sleep, timeout};
 
@@ -196,31 +197,5 @@ impl Db {
     #[doc(hidden)]
     pub fn __inner(&self) -> &Inner {
         &self.inner
-    }
-}
-
-/// Removes the password, for messages: `postgres://user:secret@host/db` → `postgres://user:***@host/db`.
-fn without_password(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else {
-        return url.to_owned();
-    };
-    let Some((credentials, host)) = rest.rsplit_once('@') else {
-        return url.to_owned();
-    };
-    match credentials.split_once(':') {
-        Some((user, _)) => format!("{scheme}://{user}:***@{host}"),
-        None => url.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::without_password;
-
-    #[test]
-    fn a_password_is_never_printed() {
-        assert_eq!(without_password("postgres://me:p@ss@db:5432/x"), "postgres://me:***@db:5432/x");
-        assert_eq!(without_password("postgres://me@db/x"), "postgres://me@db/x");
-        assert_eq!(without_password("sqlite://a/b.db"), "sqlite://a/b.db");
     }
 }

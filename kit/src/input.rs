@@ -1,0 +1,83 @@
+//! Durations and URLs as people type them. All programs use these parsers, so a form that works in one flag works in all.
+
+use std::time::Duration;
+
+use reqwest::Url;
+
+/// Parses a duration with its unit: `500ms`, `1.5s`, `1m30s`.
+///
+/// # Errors
+/// Says which forms are accepted.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(&text.trim().to_lowercase())
+        .map_err(|_| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
+}
+
+/// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a slash at the end.
+///
+/// # Errors
+/// Says which forms are accepted. The text contains no password.
+pub fn http_url(text: &str) -> Result<String, String> {
+    let url = Url::parse(&with_scheme("http", text)).ok();
+    match url.filter(|url| matches!(url.scheme(), "http" | "https")) {
+        Some(url) => Ok(url.as_str().trim_end_matches('/').to_owned()),
+        None => Err(format!("{:?} is not a URL such as http://HOST:PORT", without_password(text))),
+    }
+}
+
+/// Returns the URL without spaces around it, and with `scheme` if it has none.
+pub fn with_scheme(scheme: &str, url: &str) -> String {
+    let url = url.trim();
+    if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
+}
+
+/// Hides the passwords of a URL, for messages. It does not parse the URL, because errors also show invalid ones.
+pub fn without_password(url: &str) -> String {
+    // The parameter first, up to the end: its value may contain an `@` or an `&`.
+    let parameter = ["password=", "pass="].iter().filter_map(|name| Some(url.find(name)? + name.len())).min();
+    let url = parameter.map_or(url.to_owned(), |value_at| format!("{}***", &url[..value_at]));
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
+    match rest.rsplit_once('@').and_then(|(login, host)| Some((login.split_once(':')?.0, host))) {
+        Some((user, host)) => format!("{scheme}{user}:***@{host}"),
+        None => url,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_may_have_a_fraction_or_several_units() {
+        for (text, ms) in [("500ms", 500), ("1.5s", 1_500), ("1m30s", 90_000), (" 2 S ", 2_000)] {
+            assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
+        }
+        for text in ["", "5", "-1s", "1,5s", "soon"] {
+            assert!(duration(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_url_needs_no_scheme() {
+        for text in ["localhost:8080", " http://localhost:8080/ ", "HTTP://LocalHost:8080"] {
+            assert_eq!(http_url(text).as_deref(), Ok("http://localhost:8080"), "{text}");
+        }
+        for text in ["", "ftp://localhost", "me:secret@localhost:port"] {
+            assert!(!http_url(text).expect_err(text).contains("secret"));
+        }
+    }
+
+    #[test]
+    fn a_password_is_never_shown() {
+        for (url, shown) in [
+            ("postgres://me:p@ss@db:5432/x", "postgres://me:***@db:5432/x"),
+            ("postgres://db:5432/x?user=me&password=p@ss", "postgres://db:5432/x?user=me&password=***"),
+            ("redis://:pass@cache", "redis://:***@cache"),
+            ("me:pass@etcd:2379", "me:***@etcd:2379"),
+            ("postgres://me@db/x", "postgres://me@db/x"),
+            ("sqlite://a/b.db", "sqlite://a/b.db"),
+        ] {
+            assert_eq!(without_password(url), shown);
+        }
+    }
+}
