@@ -149,9 +149,9 @@ impl LockClient {
     /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write because it has
     /// seen this token: a cluster that has lost its data counts from a lower one.
     pub fn raise_token_floor(&self, token: u64) {
-        let is_news = self.inner.highest_token.fetch_max(token, Ordering::Relaxed) < token;
+        self.inner.highest_token.fetch_max(token, Ordering::Relaxed);
         // The cluster learns the floor when a session is opened. Grants of the old session continue.
-        if is_news && let Some(session) = self.inner.session() {
+        if let Some(session) = self.inner.session() {
             session.change(rules::Session::retire);
         }
     }
