@@ -20,6 +20,7 @@
 //! | [`lock_token`] | a lock cluster that requires a token |
 //! | [`labs`] | the labs of the workshop |
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
+//! | [`releases`] | the data, routes and flags of earlier releases |
 //! | [`lifecycle`] | starts, restarts, stops, and starts that fail |
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
@@ -39,6 +40,7 @@ mod paused_holder;
 mod postgres;
 mod processes;
 mod public_port;
+mod releases;
 mod retry_storm;
 mod support;
 mod traces;

@@ -1,0 +1,142 @@
+//! The stored data of a release opens whole.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use last_ticket::{Suite, SuiteConfig};
+use lock_client::{ClientConfig, ClusterClient, LockClient};
+use lock_node::{Node, NodeConfig, Secret};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sqlx::migrate::MigrateDatabase as _;
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection, Postgres};
+use tempfile::TempDir;
+use testkit::{TestDb, eventually, wait_ready};
+use ticketing_types::EventId;
+use tokio::process::Command;
+use tokio_util::sync::CancellationToken;
+
+use super::Release;
+use crate::support::Door;
+use crate::support::door::{assert_kept, send};
+
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// A line of `purchases.jsonl`.
+#[derive(Deserialize)]
+struct Recorded {
+    request: Value,
+    /// 0 if the shop was killed before it answered.
+    status: u16,
+    answer: String,
+    /// The status that the purchase must reach.
+    ends: String,
+}
+
+pub(super) async fn the_shop_continues(release: Release, db: &TestDb) {
+    let (dir, config) = stored_shop(release, db).await;
+    let identity = fs::read_to_string(dir.path().join("lock-node-1/identity")).unwrap();
+    let door = Door::at(&config.ports);
+    let suite = Suite::start(config, CancellationToken::new()).await.unwrap();
+
+    let cluster = send(door.request_on_lock_leader(Method::GET, "/v1/cluster").await).await.body;
+    assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
+    let purchases = recorded(dir.path());
+    assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");
+    for purchase in &purchases {
+        ends_and_replays(&door, purchase).await;
+    }
+
+    // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
+    let finished = purchase_of(&door, "finished").await;
+    let cancel = format!("/v1/purchases/{}/cancel", finished["id"].as_str().unwrap());
+    assert_eq!(door.post(&cancel, &json!({})).await.is(200).body["status"], "cancelled");
+    for (event, status) in [("gala", 201), ("one-each", 201), ("locked", 201), ("one-seat", 409)] {
+        let items = json!([{"event_id": event, "quantity": 1}]);
+        let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
+        send(door.purchase(event, &order)).await.is(status);
+        // The audit also checks that the new fencing token is not below the stored ones.
+        assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), WITHIN).await);
+    }
+    suite.stop().await.unwrap();
+}
+
+async fn ends_and_replays(door: &Door, recorded: &Recorded) {
+    let buyer = recorded.request["buyer"].as_str().unwrap();
+    let ended = eventually(WITHIN, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
+        Some(purchase_of(door, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
+    })
+    .await;
+    assert_eq!(ended["items"], recorded.request["items"]);
+
+    // A purchase that was interrupted during its capture is `completed` a moment before it has an answer.
+    let again = eventually(WITHIN, &format!("an answer for {buyer}"), async || {
+        let again = send(door.purchase(buyer, &recorded.request)).await;
+        (again.slug() != "purchase-in-progress").then_some(again)
+    })
+    .await;
+    assert_eq!(again.header("idempotent-replayed"), Some("true"), "{buyer}: {}", again.body);
+    if matches!(recorded.status, 0 | 202) {
+        assert_eq!(again.status == 201, recorded.ends == "completed", "{buyer}: {}", again.body);
+    } else {
+        assert_eq!(again.is(recorded.status).body, recorded.answer.parse::<Value>().unwrap());
+    }
+}
+
+pub(super) async fn a_lock_node_continues(release: Release) {
+    let dir = release.unpack("lock-node");
+    let config =
+        NodeConfig { admin_token: Secret::new("admin"), ..NodeConfig::alone(dir.path().join("node")) };
+    let node = Node::start(config).await.unwrap();
+    wait_ready(WITHIN, node.client_url()).await;
+    let config = || ClientConfig::new([node.client_url()]);
+    let client = LockClient::connect(config()).await.unwrap();
+    let next_token = async || client.acquire(&["released".to_owned()], WITHIN).await.unwrap().fencing_token();
+
+    let cluster = ClusterClient::new(config()).unwrap();
+    for (name, token) in [("early", 2), ("late", 3)] {
+        let holder = cluster.lock(name).await.unwrap().and_then(|lock| lock.holder).expect(name);
+        assert_eq!((holder.label.as_str(), holder.fencing_token), ("holder", token));
+    }
+    assert_eq!(next_token().await, 4);
+
+    let mut restore = Command::new(testkit::binary("lockctl"));
+    restore.args(["--url", node.client_url(), "restore"]).arg(dir.path().join("backup"));
+    assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
+    assert_eq!(next_token().await, 4 + (1 << 32));
+    client.close().await;
+    node.shutdown().await;
+}
+
+/// Unpacks the shop of a release for the engine of `db`. Returns its folder, and the settings that open it.
+pub(super) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, SuiteConfig) {
+    let is_sqlite = db.url().starts_with("sqlite:");
+    let dir = release.unpack(if is_sqlite { "sqlite" } else { "postgres" });
+    let mut config = SuiteConfig::on_free_ports(dir.path()).unwrap();
+    if !is_sqlite {
+        config.database_url = Some(db.url().to_owned());
+        for service in ["checkout", "inventory", "billing", "gateway"] {
+            let dump = fs::read_to_string(dir.path().join(format!("{service}.sql"))).unwrap();
+            Postgres::create_database(&db.url_for(service)).await.unwrap();
+            let mut connection = PgConnection::connect(&db.url_for(service)).await.unwrap();
+            sqlx::raw_sql(AssertSqlSafe(dump)).execute(&mut connection).await.unwrap();
+        }
+    }
+    (dir, config)
+}
+
+fn recorded(dir: &Path) -> Vec<Recorded> {
+    let lines = fs::read_to_string(dir.join("purchases.jsonl")).unwrap();
+    lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// Returns the only purchase of a buyer.
+async fn purchase_of(door: &Door, buyer: &str) -> Value {
+    let list =
+        door.request_on(door.ports().checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
+    let list = send(list).await.is(200).body;
+    let [purchase] = list["purchases"].as_array().unwrap().as_slice() else { panic!("{buyer}: {list}") };
+    purchase.clone()
+}

@@ -1,0 +1,100 @@
+//! The routes, fields, flags and environment variables of a release still exist.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use reqwest::Method;
+use serde_json::Value;
+
+use super::Release;
+use crate::support::AllInOne;
+use crate::support::door::send;
+
+pub(super) async fn no_route_or_field_is_gone(release: Release) {
+    let (documents, suite) = (release.unpack("openapi"), AllInOne::on_sqlite().await);
+    let ports = suite.door.ports();
+    let mut gone = Vec::new();
+    for (part, port) in [
+        ("boxoffice", ports.front_door),
+        ("checkout", ports.checkout[0]),
+        ("inventory", ports.inventory[0]),
+        ("billing", ports.billing[0]),
+        ("gateway", ports.gateway),
+        ("lock-node", ports.lock_clients[0]),
+    ] {
+        let then = fs::read_to_string(documents.path().join(format!("{part}.json"))).unwrap();
+        let then = offers(&then.parse().unwrap());
+        assert!(then.iter().any(|offer| offer.contains(" answer.")), "no field of {part} was found");
+        let today = send(suite.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
+        gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
+    }
+    suite.stop().await;
+    assert!(gone.is_empty(), "{gone:#?}");
+}
+
+pub(super) fn no_flag_or_variable_is_gone(release: Release) {
+    let mut gone = Vec::new();
+    for line in fs::read_to_string(release.file("flags.txt")).unwrap().lines() {
+        let (command, flags) = line.split_once(": ").unwrap();
+        let help = output_of(&format!("{command} --help"));
+        let words: BTreeSet<_> = help.split([' ', '\n', '[', ']', '=', '.']).collect();
+        let missing = flags.split(' ').filter(|flag| !words.contains(flag.trim_end_matches('=')));
+        gone.extend(missing.map(|flag| format!("{command} {flag}")));
+    }
+    assert!(gone.is_empty(), "{gone:#?}");
+}
+
+/// Runs a command line, and returns all that it prints.
+fn output_of(line: &str) -> String {
+    let (program, args) = line.split_once(' ').unwrap();
+    let output = Command::new(testkit::binary(program)).args(args.split(' ')).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+/// Lists what an OpenAPI document offers, for example `get /v1/events/{} answer.price.currency`.
+fn offers(document: &Value) -> BTreeSet<String> {
+    let mut offers = BTreeSet::new();
+    for (path, methods) in members(&document["paths"]) {
+        // A client does not send the names of the parameters in a path.
+        let unnamed: Vec<_> =
+            path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect();
+        for (method, operation) in members(methods) {
+            let route = format!("{method} {}", unnamed.join("/"));
+            let names = elements(&operation["parameters"]).filter_map(|parameter| parameter["name"].as_str());
+            let sent = names.filter(|name| !path.contains(&format!("{name}}}")));
+            offers.extend(sent.map(|name| format!("{route} parameter.{}", name.to_lowercase())));
+            let answers = members(&operation["responses"]).map(|(_, answer)| ("answer", answer));
+            for (kind, body) in answers.chain([("request", &operation["requestBody"])]) {
+                for (_, content) in members(&body["content"]) {
+                    add_fields(document, &content["schema"], &format!("{route} {kind}"), &mut offers);
+                }
+            }
+            offers.insert(route);
+        }
+    }
+    offers
+}
+
+/// Adds the fields of a schema, and the values of its enumerations.
+fn add_fields(document: &Value, schema: &Value, at: &str, offers: &mut BTreeSet<String>) {
+    offers.extend(elements(&schema["enum"]).filter_map(Value::as_str).map(|value| format!("{at}={value}")));
+    for (name, field) in members(&schema["properties"]) {
+        offers.insert(format!("{at}.{name}"));
+        add_fields(document, field, &format!("{at}.{name}"), offers);
+    }
+    let referenced = schema["$ref"].as_str().and_then(|link| document.pointer(link.strip_prefix('#')?));
+    let contained = ["items", "additionalProperties"].into_iter().filter_map(|key| schema.get(key));
+    let combined = ["allOf", "oneOf", "anyOf"].into_iter().flat_map(|key| elements(&schema[key]));
+    for part in contained.chain(combined).chain(referenced) {
+        add_fields(document, part, at, offers);
+    }
+}
+
+fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}

@@ -1,0 +1,60 @@
+//! Today's programs against what earlier releases stored and offered. `fixtures/make` has recorded that.
+//!
+//! To add a release, run `fixtures/make` with its programs, and add a line at the end of this file.
+
+mod data;
+mod interface;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+/// A release, named by its commit.
+#[derive(Clone, Copy)]
+struct Release(&'static str);
+
+impl Release {
+    fn file(self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures").join(self.0).join(name)
+    }
+
+    /// Unpacks an archive into a new folder.
+    fn unpack(self, name: &str) -> TempDir {
+        let (archive, dir) = (self.file(&format!("{name}.tar.gz")), tempfile::tempdir().unwrap());
+        let tar = Command::new("tar").arg("-xzf").arg(&archive).current_dir(&dir).status().unwrap();
+        assert!(tar.success(), "cannot unpack {}", archive.display());
+        dir
+    }
+}
+
+macro_rules! release {
+    ($module:ident, $commit:literal) => {
+        mod $module {
+            use super::*;
+
+            testkit::for_each_engine! {
+                async fn the_shop_continues(db: testkit::TestDb) {
+                    data::the_shop_continues(Release($commit), &db).await;
+                }
+            }
+
+            #[tokio::test]
+            async fn a_lock_node_keeps_its_locks_and_restores_its_backup() {
+                data::a_lock_node_continues(Release($commit)).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn no_route_or_field_is_gone() {
+                interface::no_route_or_field_is_gone(Release($commit)).await;
+            }
+
+            #[test]
+            fn no_flag_or_variable_is_gone() {
+                interface::no_flag_or_variable_is_gone(Release($commit));
+            }
+        }
+    };
+}
+
+release!(of_77b3d8f, "77b3d8f");
