@@ -2,8 +2,8 @@
 //!
 //! Two things can charge a buyer twice:
 //!
-//! 1. **Two requests at the same time.** Both read, find no payment, and charge. A unique index stops that
-//!    (`domain/payments.rs`). `Lock-Strategy: none` shows what happens without it.
+//! 1. **Two requests at the same time.** Both read, find no payment, and charge. The lock of the payment stops that
+//!    (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without it.
 //! 2. **A lost reply.** The request is sent again. The card gateway recognises the retry only if both have the same key
 //!    (`domain/payments.rs`). `Payment-Key: fresh` shows what happens if they do not.
 //!
@@ -25,13 +25,15 @@ mod workers;
 
 use std::time::Duration;
 
+use guard::Guards;
 use service_db::Db;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
 
-use domain::payments::{CALL_TIMEOUT, FAULT_POINTS, Payments};
+use domain::payments::CALL_TIMEOUT;
+use domain::{FAULT_POINTS, Payments};
 use workers::settle::Settler;
 
 /// How long payments in progress may continue after everything else has stopped.
@@ -47,20 +49,26 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 }
 
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
-    let Config { service, strategy, gateway_urls, settle_after, settle_every, .. } = config;
+    let Config { service, strategy, locks, lock_wait, gateway_urls, settle_after, settle_every } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, CALL_TIMEOUT)?;
+    let guards = locks.guards(&service.instance);
     let payments = Payments {
         store: store::Store::new(db.clone()),
         gateway,
+        guards: guards.clone(),
+        lock_wait,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
     };
     let state = http::AppState { payments: payments.clone(), default_strategy: strategy };
-    let router = HttpService::new("billing", &service.instance)
+    let http = HttpService::new("billing", &service.instance);
+    guards.register(&http.metrics);
+    let router = http
         .faults(payments.faults.clone())
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
+        .ready_if("locks", guards.clone(), Guards::ready)
         .router(http::routes().with_state(state).split_for_parts());
 
     let tasks = payments.tasks.clone();
@@ -68,6 +76,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let settler = tokio::spawn(settler.run(shutdown.clone()));
     Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(settler).finally(async move {
         tasks.drain(LAST_PAYMENTS).await;
+        guards.close().await;
         db.close().await;
     }))
 }

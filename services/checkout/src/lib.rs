@@ -7,7 +7,7 @@
 //!    crash its steps are repeated, with the same ids.
 //! 2. **Requests and the recovery worker use the same driver** ([`domain::driver`]). If a request cannot finish its purchase, the
 //!    worker continues it.
-//! 3. **One purchase per buyer and idempotency key** ([`domain::buy`]).
+//! 3. **One purchase per buyer and idempotency key** ([`domain::begin`]), with a lock of the lock cluster.
 //!
 //! | folder | what happens there |
 //! |---|---|
@@ -28,9 +28,9 @@ pub mod workers;
 
 pub use config::Config;
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use guard::Guards;
 use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
 use tokio::sync::mpsc;
@@ -55,7 +55,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         // A drive takes its budget, and then at most the time of its remaining steps: one waits for a lock.
         silence_max: budget + config.lock_wait + WORK * 4,
     };
-    let http = http_client();
+    let (http, guards) = (http_client(), config.locks.guards(&service.instance));
     Ok(Checkout {
         store: Store::open(&service.database_url, driving).await?,
         inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?,
@@ -64,7 +64,9 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
-        mutexes: Arc::default(),
+        mutexes: guards.mutexes(),
+        guards,
+        lock_wait: config.lock_wait,
         settings: Settings {
             default_strategy: config.strategy,
             budget,
@@ -90,9 +92,12 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let mut checkout = assemble(&config, &shutdown).await?;
     let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = sold;
-    let router = HttpService::new("checkout", &config.service.instance)
+    let http = HttpService::new("checkout", &config.service.instance);
+    checkout.guards.register(&http.metrics);
+    let router = http
         .faults(checkout.faults.clone())
         .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
+        .ready_if("locks", checkout.guards.clone(), Guards::ready)
         .router(http::routes().with_state(checkout.clone()).split_for_parts());
 
     // A purchase can wait longer for a lock than a claim is valid. One statement renews all claims of this process, because a
@@ -115,5 +120,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .also(tokio::spawn(recovery))
         .also(tokio::spawn(captures::run(checkout.clone(), captures)))
         .also(tokio::spawn(drives))
-        .finally(async move { checkout.store.db.close().await }))
+        .finally(async move {
+            checkout.guards.close().await;
+            checkout.store.db.close().await;
+        }))
 }

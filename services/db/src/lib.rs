@@ -46,6 +46,7 @@
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
 mod batch;
+mod conditional;
 mod db;
 mod errors;
 mod macros;
@@ -56,6 +57,7 @@ mod tx;
 mod writer;
 
 pub use batch::Batch;
+pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine, Migrations};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};
 pub use postgres::per_service_url;

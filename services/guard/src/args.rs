@@ -6,7 +6,7 @@ use lock_client::ClientConfig;
 use service_db::Db;
 use service_kit::LockArgs;
 use service_kit::args::ms;
-use ticketing_types::Strategy;
+use ticketing_types::{ChargeStrategy, Strategy};
 
 use crate::Guards;
 
@@ -85,13 +85,34 @@ impl GuardArgs {
     /// # Errors
     /// A URL is not valid.
     pub fn guards(&self, instance: &str, token_floor: u64, db: Db) -> anyhow::Result<Guards> {
-        let cluster = ClientConfig {
-            ttl: self.session_ttl,
-            label: instance.to_owned(),
-            token_floor,
-            token: self.cluster.lock_token.as_ref().map(|token| token.expose().to_owned()),
-            ..ClientConfig::new(self.cluster.lock_urls.clone())
-        };
-        Guards::new(cluster).in_database(db).with_rivals(&self.rivals, self.session_ttl)
+        let cluster =
+            ClientConfig { token_floor, ..client_config(&self.cluster, instance, self.session_ttl) };
+        Guards::new(cluster)
+            .passing_on(self.passing.pass_on)
+            .in_database(db)
+            .with_rivals(&self.rivals, self.session_ttl)
+    }
+}
+
+impl ChargeArgs {
+    /// Builds the charge strategies of an instance.
+    pub fn guards(&self, instance: &str) -> Guards {
+        let guards = Guards::new(client_config(&self.cluster, instance, self.session_ttl));
+        if guards.charge_strategy(ChargeStrategy::Raft) != ChargeStrategy::Raft {
+            tracing::warn!(
+                instance,
+                "no --lock-urls: this instance uses the charge strategy `unique` in place of `raft`"
+            );
+        }
+        guards
+    }
+}
+
+fn client_config(cluster: &LockArgs, instance: &str, ttl: Duration) -> ClientConfig {
+    ClientConfig {
+        ttl,
+        label: instance.to_owned(),
+        token: cluster.lock_token.as_ref().map(|token| token.expose().to_owned()),
+        ..ClientConfig::new(cluster.lock_urls.clone())
     }
 }

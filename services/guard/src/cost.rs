@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! critical_sections_total{strategy="raft"}
+//! lock_grants_total{strategy="raft"}                                 without locks that were passed on
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
 //! ```
 
@@ -13,11 +14,11 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use service_kit::Metrics;
-use ticketing_types::Strategy;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Costs {
     sections: Family<OfStrategy, Counter>,
+    grants: Family<OfStrategy, Counter>,
     seconds: Family<OfPhase, Counter<f64, AtomicU64>>,
 }
 
@@ -40,24 +41,30 @@ impl Costs {
                 "Critical sections that have ended",
                 self.sections.clone(),
             );
+            registry.register("lock_grants", "Locks that a lock service has granted", self.grants.clone());
             let help = "Time that critical sections waited for their lock, held it and released it";
             registry.register("critical_section_seconds", help, self.seconds.clone());
         });
     }
 
     /// Counts a section that has ended.
-    pub(crate) fn section(&self, strategy: Strategy, waiting: Duration, holding: Duration) {
-        self.sections.get_or_create(&OfStrategy { strategy: strategy.name() }).inc();
+    pub(crate) fn section(&self, strategy: &'static str, waiting: Duration, holding: Duration) {
+        self.sections.get_or_create(&OfStrategy { strategy }).inc();
         self.add(strategy, "waiting", waiting);
         self.add(strategy, "holding", holding);
     }
 
+    /// Counts a grant of a lock service.
+    pub(crate) fn granted(&self, strategy: &'static str) {
+        self.grants.get_or_create(&OfStrategy { strategy }).inc();
+    }
+
     /// Counts a release that the lock service has confirmed.
-    pub(crate) fn released(&self, strategy: Strategy, releasing: Duration) {
+    pub(crate) fn released(&self, strategy: &'static str, releasing: Duration) {
         self.add(strategy, "releasing", releasing);
     }
 
-    fn add(&self, strategy: Strategy, phase: &'static str, time: Duration) {
-        self.seconds.get_or_create(&OfPhase { strategy: strategy.name(), phase }).inc_by(time.as_secs_f64());
+    fn add(&self, strategy: &'static str, phase: &'static str, time: Duration) {
+        self.seconds.get_or_create(&OfPhase { strategy, phase }).inc_by(time.as_secs_f64());
     }
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use service_kit::Problem;
 use ticketing_types::Strategy;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -66,5 +67,14 @@ impl GuardError {
             }
             Self::LockRefused => tracing::error!(error = %self, "a section was not entered"),
         }
+    }
+}
+
+/// Logs the error, and returns the answer to the request.
+impl From<GuardError> for Problem {
+    fn from(error: GuardError) -> Self {
+        error.log();
+        let (slug, detail, retry_after) = error.answer();
+        Self::busy(slug, retry_after).detail(detail)
     }
 }

@@ -5,23 +5,25 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use lock_client::ClientConfig;
-use service_db::{Db, Tx};
+use service_db::Db;
 use service_kit::Metrics;
-use ticketing_types::Strategy;
-use tokio::runtime::Handle;
+use service_kit::args::defaults;
+use ticketing_types::{ChargeStrategy, Strategy};
 use tokio::time::timeout;
+use tracing::{Instrument as _, Span};
 
-use crate::GuardError;
-use crate::args::RivalArgs;
+use crate::args::{PassingArgs, RivalArgs};
 use crate::cost::Costs;
-use crate::queue::{Front, Mutexes};
+use crate::passing::{Turn, Turns};
+use crate::queue::Mutexes;
 use crate::strategy::consul::Consul;
 use crate::strategy::etcd::Etcd;
 use crate::strategy::raft::Cluster;
+use crate::strategy::raft_global;
 use crate::strategy::redis::Redis;
-use crate::strategy::session::{LockServer, Sessions};
+use crate::strategy::session::Sessions;
 use crate::strategy::transaction::LockedTransaction;
-use crate::strategy::{HeldLock, raft_early, raft_global};
+use crate::{Entry, GuardError, WriteRule};
 
 /// The longest wait that the lock cluster accepts.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -30,59 +32,26 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Guards {
     cluster: Arc<Cluster>,
-    redis: Option<Arc<Sessions<Redis>>>,
-    etcd: Option<Arc<Sessions<Etcd>>>,
-    consul: Option<Arc<Sessions<Consul>>>,
+    raft: Option<Turns>,
+    redis: Option<Turns>,
+    etcd: Option<Turns>,
+    consul: Option<Turns>,
+    pass_on: Duration,
     db: Option<Db>,
     mutexes: Arc<Mutexes>,
     costs: Costs,
-}
-
-/// The permission to be in a critical section. Dropping it lets the next request in.
-#[derive(Debug)]
-#[must_use = "the section ends as soon as this is dropped"]
-pub struct Entry {
-    pub rule: WriteRule,
-    /// How long the request has waited.
-    pub waited: Duration,
-    entered: Instant,
-    strategy: Strategy,
-    has_left: bool,
-    costs: Costs,
-    lock: Option<Box<dyn HeldLock>>,
-    transaction: Option<LockedTransaction>,
-    _mutexes: Vec<Front<()>>,
-}
-
-/// What the write at the end of a section has to check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WriteRule {
-    /// Nothing. The write is what the section has computed from its read.
-    Plain,
-    /// The row has the version that was read, and no newer fencing token than this one.
-    Fenced(u64),
-    /// The row has the version that was read. If not, read again.
-    CompareVersion,
-    /// The write contains its condition (`… where available >= $quantity`).
-    Conditional,
-}
-
-impl WriteRule {
-    /// The fencing token, as databases store it.
-    pub fn fencing_token(self) -> Option<i64> {
-        match self {
-            Self::Fenced(token) => Some(token.cast_signed()),
-            _ => None,
-        }
-    }
 }
 
 impl Guards {
     /// The strategies that need no other server than the lock cluster. It is called when it is used first, so a service can start
     /// before it.
     pub fn new(cluster: ClientConfig) -> Self {
+        let has_urls = cluster.urls.iter().any(|url| !url.trim().is_empty());
+        let cluster = Arc::new(Cluster::new(cluster));
         Self {
-            cluster: Arc::new(Cluster::new(cluster)),
+            raft: has_urls.then(|| Turns::new(cluster.clone())),
+            cluster,
+            pass_on: defaults::<PassingArgs>().pass_on,
             redis: None,
             etcd: None,
             consul: None,
@@ -90,6 +59,11 @@ impl Guards {
             mutexes: Arc::default(),
             costs: Costs::default(),
         }
+    }
+
+    /// Lets a request pass its lock on to the next request of this instance while the grant is younger than `pass_on`.
+    pub fn passing_on(self, pass_on: Duration) -> Self {
+        Self { pass_on, ..self }
     }
 
     /// Adds `row` and `advisory`, which take their locks in this database.
@@ -104,9 +78,10 @@ impl Guards {
     pub fn with_rivals(self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
         let redis = urls.redis_url.as_deref().map(|url| Redis::new(url, ttl)).transpose();
         Ok(Self {
-            redis: redis.context("--redis-url")?.map(Sessions::new),
-            etcd: (!urls.etcd_urls.is_empty()).then(|| Sessions::new(Etcd::new(&urls.etcd_urls, ttl))),
-            consul: urls.consul_url.as_deref().map(|url| Sessions::new(Consul::new(url, ttl))),
+            redis: redis.context("--redis-url")?.map(|redis| Turns::new(Sessions::new(redis))),
+            etcd: (!urls.etcd_urls.is_empty())
+                .then(|| Turns::new(Sessions::new(Etcd::new(&urls.etcd_urls, ttl)))),
+            consul: urls.consul_url.as_deref().map(|url| Turns::new(Sessions::new(Consul::new(url, ttl)))),
             ..self
         })
     }
@@ -123,8 +98,56 @@ impl Guards {
         names: &[String],
         wait: Duration,
     ) -> Result<Entry, GuardError> {
+        let waiting = tracing::debug_span!("lock", lock.name = ?names);
+        let entry = self.wait_for(strategy, names, wait).instrument(waiting).await?;
+        Span::current().record("lock.name", names.join(",")).record("fencing_token", entry.fencing_token());
+        Ok(entry)
+    }
+
+    /// [`Guards::enter`] for the sections of checkout and billing.
+    pub async fn enter_charge(
+        &self,
+        strategy: ChargeStrategy,
+        name: String,
+        wait: Duration,
+    ) -> Result<Entry, GuardError> {
+        let like = match strategy {
+            ChargeStrategy::None => Strategy::None,
+            ChargeStrategy::Process => Strategy::Process,
+            ChargeStrategy::Raft => Strategy::Raft,
+            ChargeStrategy::RaftUnfenced => Strategy::RaftUnfenced,
+            ChargeStrategy::Unique => Strategy::Atomic,
+        };
+        let mut entry = self.enter(like, &[name], wait).await?;
+        entry.label = strategy.name();
+        // The next request would have the same token, so the fence could not refuse a delayed write of this one.
+        entry.pass_on = Duration::ZERO;
+        Ok(entry)
+    }
+
+    /// Returns the charge strategy that this instance uses for a request: `unique` in place of a missing lock cluster.
+    pub fn charge_strategy(&self, requested: ChargeStrategy) -> ChargeStrategy {
+        match requested {
+            ChargeStrategy::Raft | ChargeStrategy::RaftUnfenced if self.raft.is_none() => {
+                ChargeStrategy::Unique
+            }
+            requested => requested,
+        }
+    }
+
+    /// Returns the mutexes of the strategy `process`.
+    pub fn mutexes(&self) -> Arc<Mutexes> {
+        self.mutexes.clone()
+    }
+
+    async fn wait_for(
+        &self,
+        strategy: Strategy,
+        names: &[String],
+        wait: Duration,
+    ) -> Result<Entry, GuardError> {
         let (called, wait) = (Instant::now(), wait.min(WAIT_MAX));
-        let (mut lock, mut transaction, mut mutexes) = (None, None, Vec::new());
+        let (mut turn, mut transaction, mut mutexes) = (None, None, Vec::new());
         match strategy {
             Strategy::None | Strategy::Atomic | Strategy::Optimistic => {}
             Strategy::Process => {
@@ -132,17 +155,22 @@ impl Guards {
                 mutexes = locked.map_err(|_| GuardError::WaitTimeout)?;
             }
             Strategy::Raft | Strategy::RaftUnfenced | Strategy::RaftEarly => {
-                lock = Some(self.cluster.acquire(names, wait).await?);
+                turn = Some(take(&self.raft, "--lock-urls", names, wait).await?);
             }
-            Strategy::RaftGlobal => lock = Some(self.cluster.acquire(&raft_global::names(), wait).await?),
-            Strategy::Redis => lock = Some(acquire(&self.redis, "--redis-url", names, wait).await?),
-            Strategy::Etcd => lock = Some(acquire(&self.etcd, "--etcd-urls", names, wait).await?),
-            Strategy::Consul => lock = Some(acquire(&self.consul, "--consul-url", names, wait).await?),
+            Strategy::RaftGlobal => {
+                turn = Some(take(&self.raft, "--lock-urls", &raft_global::names(), wait).await?)
+            }
+            Strategy::Redis => turn = Some(take(&self.redis, "--redis-url", names, wait).await?),
+            Strategy::Etcd => turn = Some(take(&self.etcd, "--etcd-urls", names, wait).await?),
+            Strategy::Consul => turn = Some(take(&self.consul, "--consul-url", names, wait).await?),
             Strategy::Row | Strategy::Advisory => {
                 transaction = Some(LockedTransaction::begin(self.db.as_ref(), strategy, names, wait).await?);
             }
         }
-        let fencing_token = lock.as_ref().and_then(|lock| lock.fencing_token());
+        if turn.as_ref().is_some_and(|turn| !turn.was_passed_on) {
+            self.costs.granted(strategy.name());
+        }
+        let fencing_token = turn.as_ref().and_then(|turn| turn.lock.fencing_token());
         let rule = match (strategy, fencing_token) {
             (Strategy::Raft | Strategy::RaftGlobal, Some(token)) => WriteRule::Fenced(token),
             (Strategy::Atomic, _) => WriteRule::Conditional,
@@ -154,16 +182,21 @@ impl Guards {
             waited: called.elapsed(),
             entered: Instant::now(),
             strategy,
+            label: strategy.name(),
+            pass_on: self.pass_on,
             has_left: false,
             costs: self.costs.clone(),
-            lock,
+            turn,
             transaction,
             _mutexes: mutexes,
         })
     }
 
-    /// Whether this instance can acquire locks.
+    /// Whether this instance can acquire locks. Without a lock cluster there is nothing to wait for.
     pub async fn ready(self) -> Result<(), String> {
+        if self.raft.is_none() {
+            return Ok(());
+        }
         self.cluster.check().await.map_err(|error| error.to_string())
     }
 
@@ -173,74 +206,14 @@ impl Guards {
     }
 }
 
-impl Entry {
-    /// How long the section has been running.
-    pub fn inside(&self) -> Duration {
-        self.entered.elapsed()
-    }
-
-    /// Must be called between the section's read and its write. `raft-early` releases its lock here.
-    pub fn before_write(&mut self) {
-        if raft_early::releases_before_the_write(self.strategy) {
-            self.leave();
-        }
-    }
-
-    /// Releases the lock in the background, once.
-    fn leave(&mut self) {
-        if std::mem::replace(&mut self.has_left, true) {
-            return;
-        }
-        self.costs.section(self.strategy, self.waited, self.inside());
-        let Some(releasing) = self.lock.take().and_then(|lock| lock.release()) else { return };
-        let (costs, strategy, begun) = (self.costs.clone(), self.strategy, Instant::now());
-        if let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(async move {
-                releasing.await;
-                costs.released(strategy, begun.elapsed());
-            });
-        }
-    }
-
-    /// Returns a number that is higher for each later holder of the lock, if the strategy has one.
-    pub fn fencing_token(&self) -> Option<u64> {
-        self.lock.as_ref()?.fencing_token()
-    }
-
-    /// Whether another request may hold the lock by now.
-    pub fn is_lost(&self) -> bool {
-        self.lock.as_ref().is_some_and(|lock| lock.is_lost())
-    }
-
-    /// Stops the keep-alive of the lock until the result is dropped. To the lock service this looks like a process that is paused.
-    pub fn pause_keep_alive(&self) -> Option<Box<dyn Send>> {
-        self.lock.as_ref().map(|lock| lock.pause_keep_alive())
-    }
-
-    /// Returns the transaction that contains the locks of `row` and `advisory`. The section must read and write in it. After a
-    /// refused write this waits for the locks again.
-    pub async fn transaction(&mut self) -> Result<Option<Tx>, GuardError> {
-        match &mut self.transaction {
-            Some(transaction) => transaction.take().await.map(Some),
-            None => Ok(None),
-        }
-    }
-}
-
-impl Drop for Entry {
-    fn drop(&mut self) {
-        self.leave();
-    }
-}
-
-async fn acquire<S: LockServer>(
-    server: &Option<Arc<Sessions<S>>>,
+async fn take(
+    service: &Option<Turns>,
     flag: &str,
     names: &[String],
     wait: Duration,
-) -> Result<Box<dyn HeldLock>, GuardError> {
-    match server {
-        Some(server) => server.acquire(names, wait).await,
+) -> Result<Turn, GuardError> {
+    match service {
+        Some(service) => service.take(names, wait).await,
         None => Err(GuardError::NotConfigured(format!(
             "this strategy needs a server; start the shop with {flag}"
         ))),

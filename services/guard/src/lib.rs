@@ -22,6 +22,8 @@
 //!
 //! The folder `strategy` has one file for each lock, which says how it works and what breaks it.
 //!
+//! The table is about seats. Checkout and billing protect the money with [`Guards::enter_charge`] and a [`fence`].
+//!
 //! Enter before you take a database connection. Otherwise the requests that wait for a lock occupy all connections.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
@@ -29,14 +31,18 @@
 mod args;
 mod attempts;
 mod cost;
+mod entry;
 mod error;
+pub mod fence;
 mod guards;
+mod passing;
 mod queue;
 mod strategy;
 
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 pub use attempts::{Attempts, pause_after};
+pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
-pub use guards::{Entry, Guards, WriteRule};
+pub use guards::Guards;
 pub use lock_client::ClientConfig;
 pub use queue::Mutexes;

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
 
+use crate::domain::waiting::Waiters;
 use crate::domain::{FAULT_POINTS, Inventory, Settings};
 use crate::store::Store;
 
@@ -51,6 +52,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let inventory = Inventory {
         store: store.clone(),
         guards: guards.clone(),
+        waiters: Waiters::default(),
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         settings: Settings { hold_ttl, lock_wait: guard.lock_wait },
         tasks: Tasks::default(),

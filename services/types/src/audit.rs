@@ -61,7 +61,7 @@ pub struct AuditReport {
     pub purchases: PurchaseCounts,
     /// Purchases with money taken at the gateway.
     pub charged: i64,
-    /// Charges too many: captures beyond the first, per buyer and key.
+    /// Charges too many: those beyond the first, per buyer and key. An authorization counts, also if it is never captured.
     pub double_charged: i64,
     /// Purchases with money taken (and not refunded) and no ticket.
     pub charged_without_ticket: i64,

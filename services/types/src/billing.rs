@@ -66,7 +66,7 @@ pub struct RefundView {
     pub refundable_minor: i64,
 }
 
-/// A payment in billing's database, for the audit. Without a unique index a payment may have several rows.
+/// A payment in billing's database, for the audit. After a race, a payment may have several rows.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PaymentRecord {
     pub id: PaymentId,

@@ -37,9 +37,9 @@ pub enum PurchaseStatus {
 pub struct PurchaseTimings {
     /// From the arrival of the request to its answer.
     pub total_ms: f64,
-    /// Waiting for locks.
+    /// Waiting for inventory's lock.
     pub lock_wait_ms: f64,
-    /// Inside critical sections.
+    /// Inside inventory's critical section.
     pub section_ms: f64,
     /// Authorizing the payment.
     pub payment_ms: f64,

@@ -38,6 +38,11 @@ impl CallContext {
         self.strategy.unwrap_or(default)
     }
 
+    /// Returns how the money is protected: as the request says, or the default of its strategy.
+    pub fn charge_strategy_or(&self, strategy: Strategy) -> ChargeStrategy {
+        self.charge_strategy.unwrap_or_else(|| strategy.default_charge_strategy())
+    }
+
     /// Returns how payment keys are made: as the request says, or the default of its strategy.
     pub fn payment_key_or(&self, strategy: Strategy) -> PaymentKey {
         self.payment_key.unwrap_or_else(|| strategy.default_payment_key())

@@ -1,5 +1,6 @@
 //! Why a request failed, named for what its client can do next. `http/error.rs` knows the HTTP statuses.
 
+use guard::GuardError;
 use service_kit::Problem;
 
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +27,8 @@ pub(crate) enum PaymentError {
     InProgress,
     #[error("the card gateway has not answered; the payment may have been executed")]
     Unknown,
+    #[error(transparent)]
+    Guard(#[from] GuardError),
     #[error(transparent)]
     Database(#[from] sqlx::Error),
     #[error("{0}")]

@@ -3,11 +3,48 @@
 //! | module | what it contains |
 //! |---|---|
 //! | [`payment`] | the statuses of a payment, and what each request does to them |
+//! | [`begin`] | the critical section: one payment per id |
 //! | [`payments`] | executes a request: writes the payment, calls the card gateway, records the answer |
 //! | [`refund`] | refunds |
 //! | [`error`] | why a request failed |
 
+mod begin;
 pub(crate) mod error;
 pub(crate) mod payment;
 pub(crate) mod payments;
 pub(crate) mod refund;
+
+use std::time::Duration;
+
+use guard::Guards;
+use service_kit::{Faults, Peer, Tasks};
+use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
+
+use crate::store::Store;
+
+pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
+/// Between the read and the write of a request.
+const CRITICAL_SECTION: &str = "billing.critical-section";
+/// The gateway has answered, and nothing is recorded yet.
+const AFTER_AUTHORIZE: &str = "billing.after-authorize";
+const AFTER_CAPTURE: &str = "billing.after-capture";
+
+/// An instance of billing. Clones share its parts.
+#[derive(Debug, Clone)]
+pub(crate) struct Payments {
+    pub(crate) store: Store,
+    pub(crate) gateway: Peer,
+    pub(crate) guards: Guards,
+    /// How long a request waits for the lock of its payment.
+    pub(crate) lock_wait: Duration,
+    pub(crate) faults: Faults,
+    pub(crate) tasks: Tasks,
+}
+
+/// How a request is executed.
+#[derive(Debug, Clone)]
+pub(crate) struct Terms {
+    pub(crate) context: CallContext,
+    pub(crate) charge_strategy: ChargeStrategy,
+    pub(crate) payment_key: PaymentKey,
+}

@@ -44,7 +44,7 @@ impl Status {
     }
 }
 
-/// A row of the table `payment`. A payment has one row. Requests that are not guarded can write several.
+/// A row of the table `payment`. A payment has one row. A race without a lock can leave several.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Payment {
     pub(crate) attempt_id: String,
@@ -121,8 +121,8 @@ pub(crate) enum Next {
 }
 
 impl Operation {
-    /// Decides what to do with a payment that has these rows. `now` is `None` for requests that ignore the claims of others.
-    pub(crate) fn next(&self, rows: &[Payment], now: Option<DateTime<Utc>>) -> Result<Next, PaymentError> {
+    /// Decides what to do with a payment that has these rows.
+    pub(crate) fn next(&self, rows: &[Payment], now: DateTime<Utc>) -> Result<Next, PaymentError> {
         use Operation::{Authorize, Capture, Settle, Void};
         use Status::{Authorized, Authorizing, Captured, Capturing, Declined, Voided, Voiding};
         let row = match self {
@@ -162,7 +162,7 @@ impl Operation {
             (Authorize(_) | Capture, Declined) => return Err(PaymentError::Declined),
             (Authorize(_) | Capture, Voiding | Voided) => return Err(PaymentError::Voided),
         };
-        if now.is_some_and(|now| row.claimed_until > Some(now)) {
+        if row.claimed_until > Some(now) {
             return Err(PaymentError::InProgress);
         }
         Ok(Next::Write(Some(row.clone()), status))
@@ -210,7 +210,7 @@ pub(crate) mod tests {
     }
 
     /// The decision in a word, so that the table below reads like the diagram above.
-    fn word(operation: &Operation, rows: &[Payment], now: Option<DateTime<Utc>>) -> &'static str {
+    fn word(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
         match operation.next(rows, now) {
             Ok(Next::Answer(_)) => "answer",
             Ok(Next::Write(None, _)) => "begin",
@@ -242,40 +242,37 @@ pub(crate) mod tests {
         ] {
             let rows = [row(status)];
             assert_eq!(
-                operations.each_ref().map(|operation| word(operation, &rows, Some(NOW))),
+                operations.each_ref().map(|operation| word(operation, &rows, NOW)),
                 expected,
                 "{status:?}"
             );
         }
-        assert_eq!(
-            operations.map(|operation| word(&operation, &[], Some(NOW))),
-            ["begin", "not found", "begin"]
-        );
+        assert_eq!(operations.map(|operation| word(&operation, &[], NOW)), ["begin", "not found", "begin"]);
     }
 
     #[test]
-    fn a_claimed_row_is_left_alone_by_requests_that_respect_claims() {
+    fn a_claimed_row_is_left_alone_until_its_claim_ends() {
         let claimed = |status| {
             let until = NOW + Duration::from_secs(1);
             [Payment { claimed_until: Some(until), ..row(status) }]
         };
-        let (authorize, respects) = (authorize(Card::CardOk), Some(NOW));
+        let authorize = authorize(Card::CardOk);
         let authorizing = claimed(Status::Authorizing);
-        assert_eq!(word(&authorize, &authorizing, respects), "in progress");
-        assert_eq!(word(&authorize, &authorizing, None), "authorize");
-        assert_eq!(word(&Operation::Void, &authorizing, respects), "void", "a void may overtake");
-        assert_eq!(word(&Operation::Capture, &claimed(Status::Capturing), respects), "in progress");
-        assert_eq!(word(&Operation::Void, &claimed(Status::Capturing), respects), "in progress");
+        assert_eq!(word(&authorize, &authorizing, NOW), "in progress");
+        assert_eq!(word(&authorize, &authorizing, NOW + Duration::from_secs(1)), "authorize");
+        assert_eq!(word(&Operation::Void, &authorizing, NOW), "void", "a void may overtake");
+        assert_eq!(word(&Operation::Capture, &claimed(Status::Capturing), NOW), "in progress");
+        assert_eq!(word(&Operation::Void, &claimed(Status::Capturing), NOW), "in progress");
     }
 
     #[test]
     fn another_body_is_a_mismatch_in_every_status() {
         let other = authorize(Card::CardSlow);
         for status in ALL {
-            assert_eq!(word(&other, &[row(status)], Some(NOW)), "mismatch", "{status:?}");
+            assert_eq!(word(&other, &[row(status)], NOW), "mismatch", "{status:?}");
         }
         let closed = Payment { buyer: None, ..row(Status::Voided) };
-        assert_eq!(word(&other, &[closed], Some(NOW)), "voided");
+        assert_eq!(word(&other, &[closed], NOW), "voided");
     }
 
     #[test]

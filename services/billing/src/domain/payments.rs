@@ -1,12 +1,8 @@
 //! [`Payments::run`]: writes the payment's row, calls the card gateway, records the answer.
 //!
-//! There are two ways to write the row:
-//!
-//! * **Guarded**: writes under a condition, and reads only if that changed nothing. A unique index allows one row per
-//!   payment, and each later write compares the row's version with the one that was read. A claim says until when a request
-//!   is calling the gateway, so that another request does not charge with its own key.
-//! * **Not guarded** (`none`, `process`): reads, decides, and writes what it decided. Two requests can read at the same
-//!   moment, find nothing, and both charge. This is on purpose.
+//! The first write creates the row, under the payment's lock (`begin.rs`). Later writes need no lock under any strategy: each
+//! compares the row's version with the one that was read. A claim says until when a request is calling the gateway, so that
+//! another request does not charge with its own key.
 //!
 //! The gateway tells a retry from a second charge by the idempotency key alone. A *stable* key is derived from the payment's id, so
 //! a retry gets the first answer. A *fresh* key is new for each try, so a retry charges again: a common bug of retry loops.
@@ -21,7 +17,7 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use guard::Attempts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service_kit::{CallError, Faults, Peer, Tasks};
+use service_kit::CallError;
 use ticketing_types::billing::AuthorizePayment;
 use ticketing_types::gateway::{Authorize, Capture, Captures, LedgerEntry, Void};
 use ticketing_types::{CallContext, Money, PaymentId, PaymentKey, Strategy};
@@ -29,14 +25,7 @@ use uuid::Uuid;
 
 use super::error::PaymentError;
 use super::payment::{Next, Operation, Payment, Status};
-use crate::store::Store;
-
-pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
-/// Before the write; for requests that are not guarded, between their read and their write.
-const CRITICAL_SECTION: &str = "billing.critical-section";
-/// The gateway has answered, and nothing is recorded yet.
-const AFTER_AUTHORIZE: &str = "billing.after-authorize";
-const AFTER_CAPTURE: &str = "billing.after-capture";
+use super::{AFTER_AUTHORIZE, AFTER_CAPTURE, CRITICAL_SECTION, Payments, Terms};
 
 /// The timeout of a call to the gateway. A card that answers later is asked again.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -46,22 +35,6 @@ const CALLS_MAX: u32 = 4;
 const CLAIM: Duration = Duration::from_secs(6);
 /// How long a request waits for another request that works on its payment, before the answer is 503.
 const CLAIM_WAIT: Duration = Duration::from_secs(4);
-
-#[derive(Debug, Clone)]
-pub(crate) struct Payments {
-    pub(crate) store: Store,
-    pub(crate) gateway: Peer,
-    pub(crate) faults: Faults,
-    pub(crate) tasks: Tasks,
-}
-
-/// How a request is executed.
-#[derive(Debug, Clone)]
-pub(crate) struct Terms {
-    pub(crate) context: CallContext,
-    pub(crate) guarded: bool,
-    pub(crate) payment_key: PaymentKey,
-}
 
 /// The payment, and whether this request has changed it (`false`: an earlier one did).
 pub(crate) type Done = Result<(Payment, bool), PaymentError>;
@@ -146,20 +119,20 @@ impl Payments {
 
 impl Request {
     async fn execute(&self) -> Done {
-        if self.terms.guarded
-            && let Some(row) = self.write_first().await?
-        {
+        if let Some(row) = self.write_first().await? {
             return self.call_gateway(row).await;
         }
         let rows = self.payments.store.find(&self.id).await?;
-        let (found, status) = match self.operation.next(&rows, self.terms.guarded.then(Utc::now))? {
+        let (found, status) = match self.operation.next(&rows, Utc::now())? {
             Next::Answer(row) => return Ok((row, false)),
             Next::Write(found, status) => (found, status),
         };
-        self.fault_point(CRITICAL_SECTION).await?;
         let row = match found {
-            Some(row) => self.write(Payment { status, claimed_until: claim(), ..row }).await?,
-            None => self.insert(status).await?.ok_or(PaymentError::InProgress)?,
+            Some(row) => {
+                self.fault_point(CRITICAL_SECTION).await?;
+                self.write(Payment { status, ..row }.claimed()).await?
+            }
+            None => self.begin().await?.ok_or(PaymentError::InProgress)?,
         };
         match (&self.operation, self.call_gateway(row.clone()).await) {
             // The outcome of a capture was unknown. Now it is known, and answers the void.
@@ -171,14 +144,11 @@ impl Request {
         }
     }
 
-    /// Writes without a read what most purchases need: the first row, or the claim of an authorized payment. `None` if the
+    /// Tries first what most purchases need: the first row, or the claim of an authorized payment. `None` if the
     /// payment has another status.
     async fn write_first(&self) -> Result<Option<Payment>, PaymentError> {
         match self.operation {
-            Operation::Authorize(_) => {
-                self.fault_point(CRITICAL_SECTION).await?;
-                self.insert(Status::Authorizing).await
-            }
+            Operation::Authorize(_) => self.begin().await,
             Operation::Capture => {
                 self.fault_point(CRITICAL_SECTION).await?;
                 let claimed = self.payments.store.claim_captures(slice::from_ref(&self.id), claim()).await?;
@@ -236,10 +206,10 @@ impl Request {
             }
             (_, Ok(_)) => (Payment { status: Status::Voided, ..row }, None),
             (Status::Voiding, Err("already-captured")) => {
-                // A request that is not guarded has captured the money since this one has read the row. That request may have
+                // A race has left several rows, and another request has captured the money. That request may have
                 // crashed before it could record the capture, so the settling worker has to repeat it.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
-                self.payments.store.update(&Payment { status, ..row }, true).await?;
+                self.payments.store.update(Payment { status, ..row }).await?;
                 return Err(PaymentError::Captured);
             }
             // The status says that the outcome is unknown, and stays.
@@ -249,35 +219,22 @@ impl Request {
         refusal.map_or(Ok((row, true)), Err)
     }
 
-    /// Writes the first row of the payment. `None` if a guarded payment already has one.
-    async fn insert(&self, status: Status) -> Result<Option<Payment>, PaymentError> {
+    /// Writes the first row of the payment. `None` if another request was first.
+    async fn begin(&self) -> Result<Option<Payment>, PaymentError> {
         let request = match &self.operation {
             Operation::Authorize(request) => Some(request),
             _ => None,
         };
-        let amount = request.map(|request| request.amount);
-        let row = Payment {
-            attempt_id: Uuid::now_v7().to_string(),
-            payment_id: self.id.clone(),
-            buyer: request.map(|request| request.buyer.clone()),
-            card: request.map(|request| request.card),
-            amount_minor: amount.map(Money::amount_minor),
-            currency: amount.map(Money::currency),
-            status,
-            authorization_id: None,
-            captured_minor: 0,
-            refunded_minor: 0,
-            version: 0,
-            claimed_until: claim(),
-            created_at: Utc::now().trunc_subsecs(3),
-        };
-        Ok(self.payments.store.insert(row, self.terms.guarded).await?)
+        match self.payments.begin(Payment::new(self.id.clone(), request), &self.terms).await {
+            // A retry gets its answer, also if the lock cluster is down.
+            Err(PaymentError::Guard(_)) if !self.payments.store.find(&self.id).await?.is_empty() => Ok(None),
+            begun => begun,
+        }
     }
 
-    /// Writes the row. Fails if the request is guarded and another one has written since the row was read.
+    /// Writes the row. Fails if another request has written since the row was read.
     async fn write(&self, row: Payment) -> Result<Payment, PaymentError> {
-        let written = self.payments.store.update(&row, self.terms.guarded).await?;
-        written.ok_or(PaymentError::InProgress)
+        self.payments.store.update(row).await?.ok_or(PaymentError::InProgress)
     }
 
     async fn fault_point(&self, point: &'static str) -> Result<(), PaymentError> {
@@ -287,6 +244,31 @@ impl Request {
 }
 
 impl Payment {
+    /// Returns the first row of a payment. Without a request it is a void, which closes the id.
+    fn new(payment_id: PaymentId, request: Option<&AuthorizePayment>) -> Self {
+        let amount = request.map(|request| request.amount);
+        Self {
+            attempt_id: Uuid::now_v7().to_string(),
+            payment_id,
+            buyer: request.map(|request| request.buyer.clone()),
+            card: request.map(|request| request.card),
+            amount_minor: amount.map(Money::amount_minor),
+            currency: amount.map(Money::currency),
+            status: if request.is_some() { Status::Authorizing } else { Status::Voiding },
+            authorization_id: None,
+            captured_minor: 0,
+            refunded_minor: 0,
+            version: 0,
+            claimed_until: None,
+            created_at: Utc::now().trunc_subsecs(3),
+        }
+    }
+
+    /// Marks the row: from now on, this request is calling the gateway.
+    pub(super) fn claimed(self) -> Self {
+        Self { claimed_until: claim(), ..self }
+    }
+
     /// The call that captures the money of this row.
     fn capture(&self, payment_key: PaymentKey) -> Option<Capture> {
         Some(Capture {

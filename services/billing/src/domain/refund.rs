@@ -7,9 +7,9 @@ use ticketing_types::billing::{RefundPayment, RefundView};
 use ticketing_types::gateway::{self, LedgerEntry};
 use ticketing_types::{CallContext, PaymentId};
 
+use super::Payments;
 use super::error::PaymentError;
 use super::payment::leading;
-use super::payments::Payments;
 use crate::store::{Refund, RefundStatus};
 
 /// The refund, and whether this request has made it (`false`: an earlier one did, or nothing was left to refund).

@@ -1,5 +1,6 @@
 //! Compares the errors in `/openapi.json` with those that `error.rs` makes.
 
+use guard::GuardError;
 use service_kit::Problem;
 use testkit::check_documented;
 
@@ -18,6 +19,8 @@ fn answered() -> Vec<Problem> {
         PaymentError::OverRefund { refundable_minor: 1 },
         PaymentError::InProgress,
         PaymentError::Unknown,
+        GuardError::WaitTimeout.into(),
+        GuardError::LockRefused.into(),
         PaymentError::Database(sqlx::Error::PoolTimedOut),
     ];
     answered.into_iter().map(Problem::from).collect()

@@ -25,6 +25,7 @@ impl From<PaymentError> for Problem {
             }
             PaymentError::InProgress => (StatusCode::SERVICE_UNAVAILABLE, "payment-in-progress"),
             PaymentError::Unknown => (StatusCode::SERVICE_UNAVAILABLE, "payment-unknown"),
+            PaymentError::Guard(error) => return error.into(),
             PaymentError::Database(error) => return service_db::problem(&error),
             PaymentError::Injected(problem) => return problem,
         };

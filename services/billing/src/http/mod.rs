@@ -7,10 +7,12 @@ mod error;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
 use service_kit::{ApiJson, ApiPath, Problem};
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, PaymentIds, PaymentView, RefundPayment, RefundView,
 };
+use ticketing_types::header::CHARGE_STRATEGY;
 use ticketing_types::{CallContext, PaymentId, Strategy};
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +20,7 @@ use utoipa_axum::routes;
 
 use crate::domain::error::PaymentError;
 use crate::domain::payment::{Operation, leading};
-use crate::domain::payments::{Payments, Terms};
+use crate::domain::{Payments, Terms};
 
 /// Payments in one request.
 const PAYMENTS_MAX: usize = 1000;
@@ -37,17 +39,18 @@ impl AppState {
         context: CallContext,
         id: PaymentId,
         operation: Operation,
-    ) -> Result<(StatusCode, Json<PaymentView>), Problem> {
+    ) -> Result<Response, Problem> {
         let strategy = context.strategy_or(self.default_strategy);
         let span = tracing::Span::current();
         span.record("payment.id", id.as_str());
         span.record("strategy", strategy.name());
         let payment_key = context.payment_key_or(strategy);
-        let terms = Terms { context, guarded: strategy.has_unique_index(), payment_key };
+        let charge_strategy = self.payments.guards.charge_strategy(context.charge_strategy_or(strategy));
+        let terms = Terms { context, charge_strategy, payment_key };
         let created = matches!(operation, Operation::Authorize(_));
         let (payment, is_new) = self.payments.run(terms, id, operation).await?;
         let status = if created && is_new { StatusCode::CREATED } else { StatusCode::OK };
-        Ok((status, Json(payment.view())))
+        Ok((status, [(CHARGE_STRATEGY, charge_strategy.name())], Json(payment.view())).into_response())
     }
 }
 
@@ -72,7 +75,10 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
 /// Reserve money on a card. Safe to repeat: the client chooses the id.
 #[utoipa::path(
     put, path = "/v1/payments/{id}", tag = "billing", request_body = AuthorizePayment,
-    params(("id" = PaymentId, Path, description = "Chosen by the client")),
+    params(
+        ("id" = PaymentId, Path, description = "Chosen by the client"),
+        ("Charge-Strategy" = Option<String>, Header, description = "How the payment is protected. The same header of the answer names what was used"),
+    ),
     responses(
         (status = 201, body = PaymentView, description = "The money is reserved"),
         (status = 200, body = PaymentView, description = "It was reserved before"),
@@ -80,8 +86,8 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         (status = 402, description = "`payment-declined`, also for a retry"),
         (status = 409, description = "`payment-voided`"),
         (status = 422, description = "`payment-mismatch`: same id, other body"),
-        (status = 503, description = "`payment-unknown`, `outcome-unknown`, `payment-in-progress`, `database-busy`: \
-                                      send it again with the same id"),
+        (status = 503, description = "`payment-unknown`, `outcome-unknown`, `payment-in-progress`, `database-busy`, \
+                                      `lock-unavailable`, `lock-wait-timeout`: send it again with the same id"),
     )
 )]
 async fn authorize(
@@ -89,7 +95,7 @@ async fn authorize(
     ApiPath(id): ApiPath<PaymentId>,
     context: CallContext,
     ApiJson(request): ApiJson<AuthorizePayment>,
-) -> Result<(StatusCode, Json<PaymentView>), Problem> {
+) -> Result<Response, Problem> {
     state.run(context, id, Operation::Authorize(request)).await
 }
 
@@ -124,7 +130,7 @@ async fn capture(
     State(state): State<AppState>,
     ApiPath(id): ApiPath<PaymentId>,
     context: CallContext,
-) -> Result<(StatusCode, Json<PaymentView>), Problem> {
+) -> Result<Response, Problem> {
     state.run(context, id, Operation::Capture).await
 }
 
@@ -161,7 +167,7 @@ async fn void(
     State(state): State<AppState>,
     ApiPath(id): ApiPath<PaymentId>,
     context: CallContext,
-) -> Result<(StatusCode, Json<PaymentView>), Problem> {
+) -> Result<Response, Problem> {
     state.run(context, id, Operation::Void).await
 }
 

@@ -19,17 +19,11 @@ pub(crate) const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     pub(crate) db: Db,
-    inserts: Arc<Batch<(Payment, bool), bool>>,
-    /// Of guarded requests.
     updates: Arc<Batch<Payment, Option<Payment>>>,
 }
 
 impl Store {
     pub(crate) fn new(db: Db) -> Self {
-        Self {
-            inserts: Batch::start(db.clone(), |db, rows| Box::pin(payments::insert(db, rows))),
-            updates: Batch::start(db.clone(), |db, rows| Box::pin(payments::update(db, rows, true))),
-            db,
-        }
+        Self { updates: Batch::start(db.clone(), |db, rows| Box::pin(payments::update(db, rows))), db }
     }
 }

@@ -1,16 +1,16 @@
 //! The statements for the table `payment`.
 
 use std::collections::BTreeSet;
-use std::slice;
 
 use chrono::{DateTime, Utc};
-use service_db::{Db, with_reader, with_writer};
+use guard::{WriteRule, fence};
+use service_db::{Db, NewRow, with_reader, with_writer};
 use sqlx::{Database, Encode, QueryBuilder, Type};
-use ticketing_types::billing::{BillingRecords, PaymentRecord};
-use ticketing_types::{Currency, PaymentId};
+use ticketing_types::billing::{BillingRecords, Card, PaymentRecord};
+use ticketing_types::{Buyer, Currency, PaymentId};
 
 use super::Store;
-use crate::domain::payment::Payment;
+use crate::domain::payment::{Payment, Status};
 
 impl Store {
     /// Returns every row of a payment, the oldest first.
@@ -19,9 +19,21 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(payment_id).fetch_all(c).await)
     }
 
-    /// Writes the first row of a payment. `None` if the request is guarded and there is a row already.
-    pub(crate) async fn insert(&self, row: Payment, guarded: bool) -> sqlx::Result<Option<Payment>> {
-        Ok(self.inserts.write((row.clone(), guarded)).await?.then_some(row))
+    /// Writes the first row of a payment. `None` if the fence of the payment refuses it under `rule`.
+    pub(crate) async fn insert(&self, rule: WriteRule, payment: Payment) -> sqlx::Result<Option<Payment>> {
+        let (id, attempt_id) = (payment.payment_id.as_str(), payment.attempt_id.as_str());
+        let row = NewRow::of("payment")
+            .set("attempt_id", attempt_id)
+            .set("payment_id", id)
+            .set("buyer", payment.buyer.as_ref().map(Buyer::as_str))
+            .set("card", payment.card.map(Card::name))
+            .set("amount_minor", payment.amount_minor)
+            .set("currency", payment.currency.map(Currency::code))
+            .set("status", if payment.status == Status::Voiding { "voiding" } else { "authorizing" })
+            .set("claimed_until", payment.claimed_until)
+            .set("created_at", payment.created_at)
+            .set("updated_at", Utc::now());
+        Ok(fence::claim(&self.db, id, rule, attempt_id, row).await?.then_some(payment))
     }
 
     /// Claims the captures of those payments that are authorized. Without payments that have several rows.
@@ -34,8 +46,8 @@ impl Store {
             let mut sql = QueryBuilder::new("update payment set status = 'capturing', claimed_until = ");
             sql.push_bind(claimed_until).push(", version = version + 1, updated_at = ").push_bind(Utc::now());
             sql.push(
-                " where status = 'authorized' and (guarded or not exists (select 1 from payment as other \
-                 where other.payment_id = payment.payment_id and other.attempt_id <> payment.attempt_id))",
+                " where status = 'authorized' and not exists (select 1 from payment as other \
+                 where other.payment_id = payment.payment_id and other.attempt_id <> payment.attempt_id)",
             );
             push_ids(&mut sql, payment_ids);
             sql.push(" returning *").build_query_as().fetch_all(c).await
@@ -53,13 +65,9 @@ impl Store {
         })
     }
 
-    /// Writes the status of a row and what the gateway has answered. `None` if the request is guarded and the row has
-    /// changed since it was read.
-    pub(crate) async fn update(&self, row: &Payment, guarded: bool) -> sqlx::Result<Option<Payment>> {
-        match guarded {
-            true => self.updates.write(row.clone()).await,
-            false => Ok(update(&self.db, slice::from_ref(row), false).await?.pop().flatten()),
-        }
+    /// Writes the status of a row and what the gateway has answered. `None` if the row has changed since it was read.
+    pub(crate) async fn update(&self, row: Payment) -> sqlx::Result<Option<Payment>> {
+        self.updates.write(row).await
     }
 
     /// Returns rows whose outcome has been unknown since `before`: their request has stopped.
@@ -90,45 +98,23 @@ impl Store {
     }
 }
 
-/// Inserts payments, each with whether its request is guarded. Returns for each whether it is new.
-pub(super) async fn insert(db: &Db, rows: &[(Payment, bool)]) -> sqlx::Result<Vec<bool>> {
-    let inserted: Vec<String> = with_writer!(db, c => {
-        let mut sql = QueryBuilder::new("insert into payment (attempt_id, payment_id, guarded, buyer, card, amount_minor, \
-            currency, status, claimed_until, created_at, updated_at) select * from (");
-        sql.push_values(rows, |mut values, (row, guarded)| {
-            values
-                .push_bind(&row.attempt_id)
-                .push_bind(&row.payment_id)
-                .push_bind(guarded)
-                .push_bind(&row.buyer)
-                .push_bind(row.card)
-                .push_bind(row.amount_minor)
-                .push_bind(row.currency.map(Currency::code))
-                .push_bind(row.status)
-                .push_bind(row.claimed_until)
-                .push_bind(row.created_at)
-                .push_bind(row.created_at);
-        });
-        // The unique index refuses the second of two guarded rows that are written at the same moment.
-        sql.push(") as new where not (column3 and exists (select 1 from payment where payment_id = column2)) \
-            on conflict do nothing returning attempt_id");
-        sql.build_query_scalar().fetch_all(c).await
-    })?;
-    Ok(rows.iter().map(|(row, _)| inserted.contains(&row.attempt_id)).collect())
-}
-
-/// Writes the new statuses of rows. `None` if the requests are guarded and the row has changed since it was read.
-pub(super) async fn update(db: &Db, rows: &[Payment], guarded: bool) -> sqlx::Result<Vec<Option<Payment>>> {
+/// Writes the new statuses of rows. `None` for a row that has changed since it was read.
+pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option<Payment>>> {
+    const CHANGES: &str = "with change (id, new_status, new_authorization_id, new_captured_minor, new_claim, changed_at, version_read) as (";
+    const UPDATE: &str = "
+        update payment
+        set status = new_status, authorization_id = new_authorization_id, captured_minor = new_captured_minor,
+            claimed_until = new_claim, updated_at = changed_at, version = version + 1
+        from change
+        where attempt_id = change.id and version = version_read
+        returning *";
     let now = &Utc::now();
-    // If two guarded requests have read the same version of a row, the first one changes it.
+    // If two requests have read the same version of a row, the first one changes it.
     let mut seen = BTreeSet::new();
     let once: Vec<_> = rows.iter().filter(|row| seen.insert((&row.attempt_id, row.version))).collect();
     let once = &once;
     let mut updated: Vec<Payment> = with_writer!(db, c => {
-        let mut sql = QueryBuilder::new("update payment set status = column2, \
-            authorization_id = coalesce(column3, authorization_id), \
-            captured_minor = case when column4 > 0 then column4 else captured_minor end, claimed_until = column5, \
-            version = version + 1, updated_at = column6 from (");
+        let mut sql = QueryBuilder::new(CHANGES);
         sql.push_values(once.iter().copied(), |mut values, row| {
             values
                 .push_bind(&row.attempt_id)
@@ -137,15 +123,12 @@ pub(super) async fn update(db: &Db, rows: &[Payment], guarded: bool) -> sqlx::Re
                 .push_bind(row.captured_minor)
                 .push_bind(row.claimed_until)
                 .push_bind(now)
-                .push_bind(row.version)
-                .push_bind(guarded);
+                .push_bind(row.version);
         });
-        sql.push(") as new where attempt_id = column1 and (version = column7 or not column8) returning *");
-        sql.build_query_as().fetch_all(c).await
+        sql.push(")").push(UPDATE).build_query_as().fetch_all(c).await
     })?;
     let take = |row: &Payment| {
-        let is_from =
-            |new: &Payment| new.attempt_id == row.attempt_id && (new.version == row.version + 1 || !guarded);
+        let is_from = |new: &Payment| new.attempt_id == row.attempt_id && new.version == row.version + 1;
         updated.iter().position(is_from).map(|at| updated.swap_remove(at))
     };
     Ok(rows.iter().map(take).collect())
@@ -167,7 +150,6 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::payment::Status;
     use crate::domain::payment::tests::row;
     use crate::store::MIGRATIONS;
 
@@ -175,9 +157,9 @@ mod tests {
         async fn an_outdated_update_does_not_block_a_valid_one_of_the_same_batch(db: testkit::TestDb) {
             let db = Db::connect(db.url(), MIGRATIONS).await.expect("a database");
             let old = row(Status::Authorizing);
-            assert_eq!(insert(&db, &[(old.clone(), true)]).await.expect("an insert"), [true]);
-            let new = update(&db, slice::from_ref(&old), true).await.expect("an update").remove(0).expect("a row");
-            let updated = update(&db, &[old, new], true).await.expect("an update");
+            Store::new(db.clone()).insert(WriteRule::Conditional, old.clone()).await.expect("an insert");
+            let new = update(&db, std::slice::from_ref(&old)).await.expect("an update").remove(0).expect("a row");
+            let updated = update(&db, &[old, new]).await.expect("an update");
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
         }

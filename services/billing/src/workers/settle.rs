@@ -11,12 +11,12 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use guard::pause_after;
 use service_kit::repeat;
-use ticketing_types::{CallContext, PaymentKey};
+use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 use tokio_util::sync::CancellationToken;
 
 use crate::domain::error::PaymentError;
 use crate::domain::payment::Operation;
-use crate::domain::payments::{Payments, Terms};
+use crate::domain::{Payments, Terms};
 
 /// Payments, and refunds, that one round reads.
 const BATCH_MAX: i64 = 64;
@@ -48,8 +48,12 @@ impl Settler {
     /// Ends early if the gateway does not answer: the next payment would wait just as long.
     async fn settle_payments(&self, before: DateTime<Utc>) -> Result<(), PaymentError> {
         for row in self.payments.store.unfinished_payments(before, BATCH_MAX).await? {
-            let terms =
-                Terms { context: CallContext::default(), guarded: true, payment_key: PaymentKey::Stable };
+            // The row exists, so settling it needs no lock.
+            let terms = Terms {
+                context: CallContext::default(),
+                charge_strategy: ChargeStrategy::Unique,
+                payment_key: PaymentKey::Stable,
+            };
             let operation = Operation::Settle { attempt_id: row.attempt_id };
             // Otherwise it is settled, or another request works on it.
             if let Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) =

@@ -49,13 +49,10 @@ testkit::for_each_engine! {
 
     async fn a_lost_reply_with_fresh_keys_charges_twice_whatever_the_guard(db: TestDb) {
         let world = World::start(&db).await;
-        // `none` makes fresh keys unasked; the others on request. No guard helps against that.
-        for (strategy, header) in [("none", None), ("atomic", Some("fresh")), ("optimistic", Some("fresh"))] {
+        for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
-            let headers = |call: reqwest::RequestBuilder| {
-                let call = call.header("lock-strategy", strategy);
-                header.map_or(call.try_clone().expect("no stream"), |key| call.header("payment-key", key))
-            };
+            let headers =
+                |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
             assert_eq!(headers(world.put(&id, "card_lost_reply")).answer().await.status, 201);
             assert_eq!(headers(world.capture(&id)).answer().await.status, 200);
             let twice = Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };

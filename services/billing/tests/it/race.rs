@@ -50,15 +50,25 @@ testkit::for_each_engine! {
             // gateway does not recognise the second charge.
             let call = |call: RequestBuilder| {
                 let call = call.header("lock-strategy", strategy).header("payment-key", "fresh");
-                call.header("fault", "billing.critical-section=delay=100ms").final_answer()
+                call.header("fault", "billing.critical-section=delay=500ms").final_answer()
             };
             let puts = join_all((0..30).map(|_| call(world.put(strategy, "card_ok")))).await;
             assert!(puts.iter().all(|answer| answer.status.is_success()), "{puts:?}");
             let captures = join_all((0..30).map(|_| call(world.capture(strategy)))).await;
             assert!(captures.iter().all(|answer| answer.status.is_success()), "{captures:?}");
             let totals = world.ledger(strategy).await;
-            assert!(totals.authorizations > 1 && totals.captures > 1, "{strategy}: {totals:?}");
+            assert!(totals.authorizations > 1 && totals.captures == 1, "{strategy}: {totals:?}");
         }
+        world.stop().await;
+    }
+
+    async fn without_a_lock_cluster_the_answer_says_that_unique_was_used(db: TestDb) {
+        let world = World::start(&db).await;
+        let answer = world.put("p-1", "card_ok").header("charge-strategy", "raft").answer().await;
+        assert_eq!(answer.status, 201, "{answer:?}");
+        assert_eq!(answer.headers["charge-strategy"], "unique");
+        let unknown = world.put("p-2", "card_ok").header("charge-strategy", "etcd").answer().await;
+        assert_eq!(unknown.problem(), (400, "unknown-strategy"));
         world.stop().await;
     }
 

@@ -152,16 +152,15 @@ testkit::for_each_engine! {
             config.settle_every = Duration::from_millis(20);
         })
         .await;
-        let none = |call: RequestBuilder| call.header("lock-strategy", "none").header("payment-key", "stable");
-        assert_eq!(none(world.put("p-1", "card_ok")).answer().await.status, 201);
-        // Without a guard: the void reads, a capture crashes before its record, and the void overwrites the row.
-        let void = none(world.void("p-1")).header("fault", "billing.critical-section=delay=1s");
-        let crash = async {
-            let capture = none(world.capture("p-1")).header("fault", "billing.after-capture=error=500");
-            capture.answer().await
-        };
-        let (void, crashed) = futures::join!(void.answer(), crash);
-        assert_eq!((crashed.status.as_u16(), void.problem()), (500, (409, "payment-captured")));
+        assert_eq!(world.put("p-1", "card_ok").answer().await.status, 201);
+        // What a race can leave: the gateway has the capture, and this row does not know it.
+        let lines = world.http.get(format!("{}/v1/ledger/p-1", world.gateway_url)).answer().await.body;
+        let capture = serde_json::json!({
+            "key": "p-1:capture", "reference": "p-1", "authorization_id": lines[0]["id"], "amount": lines[0]["amount"]
+        });
+        let captured = world.http.post(format!("{}/v1/captures", world.gateway_url)).json(&capture).answer().await;
+        assert_eq!(captured.status, 201);
+        assert_eq!(world.void("p-1").answer().await.problem(), (409, "payment-captured"));
         let captured = async || (world.get("p-1").await.payment_status() == "captured").then_some(());
         testkit::eventually(SOON, "the capture to be recorded", captured).await;
         assert_eq!(world.ledger("p-1").await, ONCE);

@@ -5,8 +5,8 @@
 //! table is for the presenter only. Health, metrics and `/openapi.json` are open, as in every service.
 
 use axum::http::{HeaderMap, Method};
-use ticketing_types::header::{FAULT, LOCK_STRATEGY, PAYMENT_KEY};
-use ticketing_types::{PaymentKey, Strategy};
+use ticketing_types::header::{CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 /// The callers of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,13 +60,14 @@ pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller
     }
 }
 
-/// Whether the headers ask for a fault, for a strategy that oversells, or for payment keys that charge twice.
+/// Whether the headers ask for a fault, or for a setting that can oversell or charge twice.
 fn weakens(headers: &HeaderMap) -> bool {
     let all = |name: &str, is_safe: fn(&str) -> bool| {
         headers.get_all(name).iter().all(|value| value.to_str().is_ok_and(is_safe))
     };
     headers.contains_key(FAULT)
         || !all(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::promises))
+        || !all(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::promises))
         || !all(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
 }
 
@@ -88,6 +89,11 @@ mod tests {
             (LOCK_STRATEGY, "none", Presenter),
             (LOCK_STRATEGY, "raft-unfenced", Presenter),
             (LOCK_STRATEGY, " none", Presenter),
+            (CHARGE_STRATEGY, "raft", Anyone),
+            (CHARGE_STRATEGY, "unique", Anyone),
+            (CHARGE_STRATEGY, "none", Presenter),
+            (CHARGE_STRATEGY, "process", Presenter),
+            (CHARGE_STRATEGY, "raft-unfenced", Presenter),
             (PAYMENT_KEY, "stable", Anyone),
             (PAYMENT_KEY, "fresh", Presenter),
             (FAULT, "inventory.after-hold=exit", Presenter),

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use lock_api::{ClusterStatus, Lock, Role};
 use serde::{Deserialize, Serialize};
+use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
 /// How many locks, and how many waiters of each, the page shows.
@@ -107,6 +108,8 @@ pub(crate) fn worth_showing(mut locks: Vec<Lock>) -> Vec<Lock> {
     locks.truncate(SHOWN);
     for lock in &mut locks {
         lock.waiters.truncate(SHOWN);
+        // The lock of a payment has the id of its purchase, with which a client could cancel it.
+        lock.name = shorten_uuids(&lock.name);
     }
     locks
 }
@@ -163,10 +166,10 @@ mod tests {
             waiters: vec![Waiter { label: String::new() }; waiting],
             waiters_total: waiting,
         };
-        let locks = vec![lock("demo", 0), lock("event/e", 40)];
+        let locks = vec![lock("payment/0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968", 0), lock("event/e", 40)];
         let shown = worth_showing(locks);
         let shown: Vec<_> =
             shown.iter().map(|l| (l.name.as_str(), l.waiters_total, l.waiters.len())).collect();
-        assert_eq!(shown, [("event/e", 40, SHOWN), ("demo", 0, 0)]);
+        assert_eq!(shown, [("event/e", 40, SHOWN), ("payment/…4a5968", 0, 0)]);
     }
 }

@@ -1,27 +1,24 @@
 //! Buying and cancelling.
 //!
-//! **One purchase per buyer and key.** The insert itself looks for an earlier purchase with this key, and a unique index refuses a
-//! second one. So no lock is needed. Under `none` and `process` the request first looks and then inserts, without the index: two
-//! requests can look at the same moment, and both buy.
+//! A buyer and a key have one purchase: the first request begins it (`begin.rs`), and the others get its answer.
 //!
 //! A request runs in its own task. If its client disconnects, or the purchase takes longer than the budget, the purchase
 //! continues.
 
 use std::time::Instant;
 
-use service_kit::Problem;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
-use ticketing_types::{CallContext, PurchaseId, Strategy};
+use ticketing_types::{CallContext, PurchaseId};
 use tokio::time::timeout_at;
 
 use super::Checkout;
 use super::purchase::{Order, Purchase, Terms};
 use super::saga::{Rejection, State};
 
-/// Before the insert; under `none` and `process`, between the look and the insert.
-pub const CRITICAL_SECTION: &str = "checkout.critical-section";
+pub use super::begin::CRITICAL_SECTION;
+pub use super::error::CheckoutError;
 
-/// How often a request looks again because another one has inserted a purchase since.
+/// How often a request enters the critical section, if its write is refused and there is no other purchase.
 const TRIES_MAX: u32 = 3;
 
 /// Purchases that an instance works on at the same time.
@@ -36,31 +33,12 @@ pub enum Bought {
     InProgress(Box<PurchaseView>),
 }
 
-/// Why a request was refused.
-#[derive(Debug, thiserror::Error)]
-pub enum CheckoutError {
-    #[error("this buyer has used this Idempotency-Key for another cart or card; use a new key")]
-    KeyReused,
-    #[error("the same request is in progress; send it again to get its answer")]
-    InProgress(PurchaseId),
-    /// Nothing was done, and the key can be used again.
-    #[error("{}", .0.detail)]
-    Busy(Rejection),
-    /// Nothing was done or saved: the same request will be refused again.
-    #[error("{}", .0.detail)]
-    SoldOut(Rejection),
-    #[error("this purchase does not exist")]
-    NotFound,
-    #[error("{0}")]
-    Injected(Problem),
-    #[error(transparent)]
-    Database(#[from] sqlx::Error),
-}
-
 impl Checkout {
     /// Buys, or returns the answer of an earlier request with the same key.
     pub async fn buy(&self, order: Order, context: CallContext) -> Result<Bought, CheckoutError> {
-        let purchase = Purchase::new(order, Terms::of(&context, self.settings.default_strategy));
+        let mut terms = Terms::of(&context, self.settings.default_strategy);
+        terms.charge_strategy = self.guards.charge_strategy(terms.charge_strategy);
+        let purchase = Purchase::new(order, terms);
         tracing::Span::current().record("strategy", purchase.terms.strategy.name());
         // Purchases continue without their clients, so the limit of requests in progress does not limit them.
         if self.tasks.count() >= PURCHASES_MAX {
@@ -72,7 +50,7 @@ impl Checkout {
         let (id, deadline) = (purchase.id.clone(), Instant::now() + self.settings.budget);
         let this = self.clone();
         let bought =
-            self.tasks.finish(async move { this.insert_and_drive(purchase, context, deadline).await });
+            self.tasks.finish(async move { this.begin_and_drive(purchase, context, deadline).await });
         match timeout_at(deadline.into(), bought).await {
             Ok(bought) => bought,
             Err(_) => self.unfinished(id).await,
@@ -91,53 +69,52 @@ impl Checkout {
         }
     }
 
-    async fn insert_and_drive(
+    async fn begin_and_drive(
         &self,
         mut purchase: Purchase,
         context: CallContext,
         deadline: Instant,
     ) -> Result<Bought, CheckoutError> {
-        let strategy = purchase.terms.strategy;
-        // With the unique index, the insert itself finds out whether there is an earlier purchase.
-        let mut may_exist = !strategy.has_unique_index();
-        // Under the other strategies a sold-out event may have seats again: their writes overwrite each other.
-        let refusal = strategy.promises().then(|| self.sold_out.refuse(&purchase.order.items)).flatten();
+        if let Some(earlier) = self.begin_or_find(&purchase, &context).await? {
+            return repeat(earlier, &purchase.order);
+        }
+        let is_over = self.drive(&mut purchase, context, deadline).await;
+        match purchase.saga.rejection() {
+            _ if !is_over => self.unfinished(purchase.id.clone()).await,
+            Some(why) if purchase.saga.state() == State::Busy => Err(CheckoutError::Busy(why.clone())),
+            _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
+        }
+    }
+
+    /// Begins the purchase, or returns the earlier one with its key.
+    async fn begin_or_find(
+        &self,
+        purchase: &Purchase,
+        context: &CallContext,
+    ) -> Result<Option<Purchase>, CheckoutError> {
+        let Purchase { order, terms, .. } = purchase;
         for _ in 0..TRIES_MAX {
-            let key = format!("{}\n{}", purchase.order.buyer, purchase.order.idempotency_key);
-            let mutex = match strategy {
-                Strategy::Process => Some(self.mutexes.lock(&[key]).await),
-                _ => None,
+            // Under the other strategies a sold-out event may have seats again: their writes overwrite each other.
+            let begun = match self.sold_out.refuse(&order.items).filter(|_| terms.strategy.promises()) {
+                Some(why) => Err(CheckoutError::SoldOut(why)),
+                None => self.begin(purchase, context).await,
             };
-            if (may_exist || refusal.is_some())
-                && let Some(earlier) = self.store.find(&purchase.order).await?
-            {
-                return repeat(earlier, &purchase.order);
-            }
-            if let Some(why) = refusal {
-                return Err(CheckoutError::SoldOut(why));
-            }
-            let point = self.faults.at(CRITICAL_SECTION, &context).scope(purchase.order.buyer.as_str());
-            point.hit().await.map_err(CheckoutError::Injected)?;
-            match self.store.insert(&purchase).await {
-                Ok(true) => {}
-                Ok(false) => {
-                    may_exist = true;
-                    continue;
-                }
-                Err(error) => {
+            match begun {
+                Ok(true) => return Ok(None),
+                Err(error @ CheckoutError::Database(_)) => {
                     // The purchase may exist, and has no driver: the recovery worker continues it.
-                    let store = self.store.clone();
+                    let (store, purchase) = (self.store.clone(), purchase.clone());
                     self.tasks.spawn(async move { store.give_up(&purchase).await });
-                    return Err(error.into());
+                    return Err(error);
+                }
+                // A retry gets its stored answer, also if the event is sold out or the lock cluster is down.
+                refused => {
+                    if let Some(earlier) = self.store.find(order).await? {
+                        return Ok(Some(earlier));
+                    }
+                    refused?;
                 }
             }
-            drop(mutex);
-            let is_over = self.drive(&mut purchase, context, deadline).await;
-            return match purchase.saga.rejection() {
-                _ if !is_over => self.unfinished(purchase.id.clone()).await,
-                Some(why) if purchase.saga.state() == State::Busy => Err(CheckoutError::Busy(why.clone())),
-                _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
-            };
         }
         Err(CheckoutError::Busy(Rejection::new("busy", "too many requests use this key; nothing was done")))
     }

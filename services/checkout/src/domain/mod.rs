@@ -5,12 +5,16 @@
 //! | [`purchase`] | what is known of a purchase |
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
 //! | [`buy`] | the requests: buy, cancel |
+//! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
 //! | [`sold_out`] | remembers events that are sold out |
+//! | [`error`] | why a request failed |
 
+pub mod begin;
 pub mod buy;
 pub mod driver;
+pub mod error;
 pub mod purchase;
 pub mod saga;
 pub mod sold_out;
@@ -19,7 +23,7 @@ pub mod steps;
 use std::sync::Arc;
 use std::time::Duration;
 
-use guard::Mutexes;
+use guard::{Guards, Mutexes};
 use service_kit::{Faults, Peer, Tasks};
 use ticketing_types::{HoldTtlMs, Strategy};
 use tokio::sync::mpsc;
@@ -28,12 +32,13 @@ use tokio_util::sync::CancellationToken;
 use crate::store::Store;
 use purchase::Purchase;
 
-pub const FAULT_POINTS: [&str; 5] = [
-    buy::CRITICAL_SECTION,
+pub const FAULT_POINTS: [&str; 6] = [
+    begin::CRITICAL_SECTION,
     driver::AFTER_HOLD,
     driver::AFTER_AUTHORIZE,
     driver::AFTER_CONFIRM,
     driver::AFTER_CAPTURE,
+    steps::PAYMENT_REQUEST,
 ];
 
 /// An instance of checkout. Clones share its parts.
@@ -48,7 +53,10 @@ pub struct Checkout {
     pub faults: Faults,
     /// The purchases that this instance runs for its clients.
     pub tasks: Tasks,
-    /// For the strategy `process`.
+    pub guards: Guards,
+    /// How long a request waits for the lock of its key.
+    pub lock_wait: Duration,
+    /// The mutexes of `guards`, for the charge strategy `process`.
     pub mutexes: Arc<Mutexes>,
     pub settings: Settings,
     /// Returns the HTTP status and the body for a purchase that has ended; `None` if no answer is stored.

@@ -4,7 +4,9 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::{BuyTickets, PurchaseTimings, PurchaseView};
-use ticketing_types::{Buyer, CallContext, Cart, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::{
+    Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy,
+};
 
 use super::saga::Saga;
 
@@ -47,6 +49,7 @@ pub struct Order {
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Terms {
     pub strategy: Strategy,
+    pub charge_strategy: ChargeStrategy,
     pub payment_key: PaymentKey,
     /// The trace of the request.
     pub traceparent: Option<String>,
@@ -57,12 +60,22 @@ impl Order {
         // Our own JSON, because white space and the order of members in the request have no meaning.
         let text = serde_json::to_vec(&request).expect("a request is plain data with string keys");
         Self {
-            fingerprint: Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect(),
+            fingerprint: hash(&text),
             buyer: request.buyer,
             idempotency_key: key.as_str().to_owned(),
             items: request.items,
             card: request.card,
         }
+    }
+
+    /// Returns the name of the buyer's key in the table `fence`.
+    pub(crate) fn fence_name(&self) -> String {
+        format!("{}\n{}", self.buyer, self.idempotency_key)
+    }
+
+    /// Returns the name of the key's lock. It is a hash, because the names of locks are public and the key is a secret.
+    pub(crate) fn lock_name(&self) -> String {
+        format!("purchase/{:.32}", hash(self.fence_name().as_bytes()))
     }
 }
 
@@ -71,6 +84,7 @@ impl Terms {
         let strategy = context.strategy_or(default_strategy);
         Self {
             strategy,
+            charge_strategy: context.charge_strategy_or(strategy),
             payment_key: context.payment_key_or(strategy),
             traceparent: context.traceparent.clone(),
         }
@@ -79,6 +93,7 @@ impl Terms {
     /// Writes these terms into the context of calls, so that no service uses its own default.
     pub fn apply(&self, mut context: CallContext) -> CallContext {
         context.strategy = Some(self.strategy);
+        context.charge_strategy = Some(self.charge_strategy);
         context.payment_key = Some(self.payment_key);
         context.traceparent.clone_from(&self.traceparent);
         context
@@ -116,10 +131,16 @@ impl Purchase {
             tickets: self.saga.tickets().to_vec(),
             amount: self.saga.amount(),
             reason: self.saga.rejection().map(|why| why.slug.clone()),
-            charge_strategy: None,
+            charge_strategy: Some(self.terms.charge_strategy),
             timings: self.timings,
         }
     }
+}
+
+/// Returns the SHA-256 hash in hexadecimal digits.
+fn hash(bytes: &[u8]) -> String {
+    let digits = Sha256::digest(bytes).into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
 /// The time, in the resolution that both databases store.

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde::de::DeserializeOwned;
 use service_kit::peer::Call;
-use service_kit::{CallError, Problem};
+use service_kit::{CallError, Effect, Problem};
 use ticketing_types::billing::{AuthorizePayment, PaymentView, RefundPayment, RefundView};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::{CallContext, Money, RefundId};
@@ -15,6 +15,9 @@ use ticketing_types::{CallContext, Money, RefundId};
 use super::Checkout;
 use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
+
+/// Before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
+pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
 /// Retries of a hold whose lock was lost each time.
 const STALE_RETRIES_MAX: u32 = 2;
@@ -26,16 +29,7 @@ impl Checkout {
         let called = Instant::now();
         let result = match state {
             State::PlacingHold => return self.place_hold(purchase, context).await,
-            State::Authorizing => {
-                let amount = purchase.saga.amount().expect("the price is known once the seats are held");
-                let (buyer, card) = (purchase.order.buyer.clone(), purchase.order.card);
-                let call = self.billing.put(format!("/v1/payments/{id}")).json(&AuthorizePayment {
-                    buyer,
-                    amount,
-                    card,
-                });
-                send::<PaymentView>(call, context).await.map(|_| done(None))
-            }
+            State::Authorizing => self.authorize(purchase, context).await.map(|_| done(None)),
             State::ConfirmingHold => {
                 let call = self.inventory.post(format!("/v1/holds/{id}/confirm"));
                 let hold = send::<ConfirmedHold>(call, context).await;
@@ -71,6 +65,22 @@ impl Checkout {
             purchase.timings.payment_ms += called.elapsed().as_secs_f64() * 1000.0;
         }
         result.unwrap_or_else(|error| failed(state, error))
+    }
+
+    async fn authorize(&self, purchase: &Purchase, context: &CallContext) -> Result<PaymentView, CallError> {
+        let amount = purchase.saga.amount().expect("the price is known once the seats are held");
+        let request =
+            AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
+        let call = self.billing.put(format!("/v1/payments/{}", purchase.id)).json(&request);
+        match self.faults.at(PAYMENT_REQUEST, context).scope(purchase.id.as_str()).hit().await {
+            // Calls alternate between the instances, so the copy goes to the other one.
+            Ok(Some(Effect::Duplicate)) => {
+                let (first, copy) = tokio::join!(send(call.clone(), context), send(call, context));
+                first.or(copy)
+            }
+            Ok(_) => send(call, context).await,
+            Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
+        }
     }
 
     async fn place_hold(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {

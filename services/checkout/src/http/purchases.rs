@@ -24,7 +24,8 @@ const LIST_LIMIT_DEFAULT: u32 = 20;
     post, path = "/v1/purchases", tag = "checkout", request_body = BuyTickets,
     params(
         ("Idempotency-Key" = String, Header, description = "1 to 255 visible ASCII characters, quoted or bare; new and random for each purchase, the same for its retries"),
-        ("Lock-Strategy" = Option<String>, Header, description = "How critical sections are guarded"),
+        ("Lock-Strategy" = Option<String>, Header, description = "How the seats are protected"),
+        ("Charge-Strategy" = Option<String>, Header, description = "How the money is protected: `none`, `process`, `raft`, `raft-unfenced` or `unique`"),
         ("Payment-Key" = Option<String>, Header, description = "`stable` or `fresh`"),
     ),
     responses(
@@ -34,7 +35,7 @@ const LIST_LIMIT_DEFAULT: u32 = 20;
         (status = 402, description = "`payment-declined`"),
         (status = 409, description = "`sold-out` with `lines`; `hold-expired`; `purchase-cancelled`; `purchase-in-progress`: send the same request again later"),
         (status = 422, description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`; `purchase-refused`: for another reason"),
-        (status = 503, description = "`busy`, `database-busy`, and what inventory answers, such as `lock-wait-timeout`, `lock-unavailable`, \
+        (status = 503, description = "`busy`, `database-busy`, `lock-wait-timeout`, `lock-unavailable`, \
                                       `strategy-unavailable` or `contended`: nothing was done, send the same request again; \
                                       `outcome-unknown`: it may be in progress, send the same request again"),
     )

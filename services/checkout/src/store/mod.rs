@@ -8,7 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use service_db::{Batch, Db, Migrations, is_outcome_unknown, with_reader, with_writer};
+use guard::{WriteRule, fence};
+use service_db::{
+    Batch, Db, Migrations, NewRow, UniqueIndex, Value, is_outcome_unknown, with_reader, with_writer,
+};
 use sqlx::QueryBuilder;
 use sqlx::migrate::Migrator;
 use sqlx::types::Json;
@@ -20,6 +23,9 @@ use crate::domain::saga::State;
 
 static SQLITE: Migrator = sqlx::migrate!("../../migrations/checkout/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("../../migrations/checkout/postgres");
+
+const ONE_PURCHASE_PER_ID: UniqueIndex =
+    UniqueIndex { name: "purchase_pkey", columns: "purchase.purchase_id" };
 
 /// How this process claims the purchases that it drives.
 #[derive(Debug, Clone)]
@@ -36,7 +42,6 @@ pub struct Driving {
 pub struct Store {
     pub db: Db,
     driving: Driving,
-    inserts: Arc<Batch<Purchase, bool>>,
     saves: Arc<Batch<(Purchase, DateTime<Utc>), bool>>,
 }
 
@@ -45,12 +50,11 @@ impl Store {
         let migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
         let db = Db::connect(database_url, migrations).await?;
         let claims = (db.clone(), driving.clone());
-        let inserts = Batch::start(claims.clone(), |claims, purchases| Box::pin(insert(claims, purchases)));
         let saves = Batch::start(claims, |claims, saves| Box::pin(save(claims, saves)));
-        Ok(Self { db, driving, inserts, saves })
+        Ok(Self { db, driving, saves })
     }
 
-    /// Finds the purchase with the buyer and the key of this order. Without the unique index there can be several: then the
+    /// Finds the purchase with the buyer and the key of this order. After a race there can be several: then the
     /// first one counts.
     pub async fn find(&self, order: &Order) -> sqlx::Result<Option<Purchase>> {
         const SQL: &str = "select * from purchase where buyer = $1 and idempotency_key = $2 \
@@ -65,19 +69,51 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)
     }
 
-    /// Inserts a new purchase, claimed by this process. `false` if its strategy allows one purchase
-    /// per key, and there is one.
+    /// Inserts a new purchase without a lock. `false` if its charge strategy allows one purchase per key, and there is one.
     pub async fn insert(&self, purchase: &Purchase) -> sqlx::Result<bool> {
-        match self.try_insert(purchase).await {
+        let rule =
+            if purchase.terms.charge_strategy.promises() { WriteRule::Conditional } else { WriteRule::Plain };
+        self.insert_under(rule, purchase).await
+    }
+
+    /// Inserts a new purchase, claimed by this process. `false` if the fence of its key refuses it under `rule`.
+    pub async fn insert_under(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
+        match self.try_insert(rule, purchase).await {
             // After any further error it is still unknown whether there is a purchase.
-            Err(unknown) if is_outcome_unknown(&unknown) => self.try_insert(purchase).await.or(Err(unknown)),
+            Err(unknown) if is_outcome_unknown(&unknown) => {
+                self.try_insert(rule, purchase).await.or(Err(unknown))
+            }
             inserted => inserted,
         }
     }
 
-    async fn try_insert(&self, purchase: &Purchase) -> sqlx::Result<bool> {
-        // The index also refuses a purchase that an earlier try has inserted.
-        Ok(self.inserts.write(purchase.clone()).await? || self.get(&purchase.id).await?.is_some())
+    async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
+        let (Purchase { id, order, terms, .. }, at) = (purchase, now());
+        let row = NewRow::of("purchase")
+            .set("purchase_id", id.as_str())
+            .set("buyer", order.buyer.as_str())
+            .set("idempotency_key", order.idempotency_key.as_str())
+            .set("fingerprint", order.fingerprint.as_str())
+            .set("items", Value::json(&order.items))
+            .set("card", order.card.name())
+            .set("strategy", terms.strategy.name())
+            .set("charge_strategy", terms.charge_strategy.name())
+            .set("payment_key", terms.payment_key.name())
+            .set("traceparent", terms.traceparent.as_deref())
+            .set("status", "pending")
+            .set("saga", Value::json(&purchase.saga))
+            .set("timings", Value::json(&purchase.timings))
+            .set("claimed_by", self.driving.claimed_by.as_str())
+            .set("claimed_until", at + self.driving.claim_ttl)
+            .set("claim_no", purchase.claim_no)
+            .set("created_at", purchase.created_at)
+            .set("updated_at", at);
+        // If an earlier try has inserted this purchase, either the fence or the primary key refuses it.
+        match fence::claim(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
+            Ok(false) => Ok(self.get(id).await?.is_some()),
+            Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(true),
+            inserted => inserted,
+        }
     }
 
     /// Saves how far a purchase has come, with its answer if it has ended. A purchase that ended without any effect, because a
@@ -95,53 +131,22 @@ impl Store {
     }
 }
 
-/// Inserts purchases. Returns for each whether it is new.
-async fn insert((db, driving): &(Db, Driving), purchases: &[Purchase]) -> sqlx::Result<Vec<bool>> {
-    let at = &now();
-    // In the order of the index, so that two instances that insert the same purchases cannot block each other.
-    let mut in_order: Vec<_> = purchases.iter().collect();
-    in_order.sort_unstable_by_key(|&purchase| (&purchase.order.buyer, &purchase.order.idempotency_key));
-    let in_order = &in_order;
-    let inserted: Vec<PurchaseId> = with_writer!(db, c => {
-        let mut sql = QueryBuilder::new("insert into purchase (purchase_id, buyer, idempotency_key, fingerprint, items, card, \
-            strategy, payment_key, traceparent, guarded, status, saga, timings, claimed_by, claimed_until, claim_no, created_at, \
-            updated_at) select * from (");
-        sql.push_values(in_order.iter().copied(), |mut row, purchase| {
-            let Purchase { order, terms, .. } = purchase;
-            row.push_bind(&purchase.id)
-                .push_bind(&order.buyer)
-                .push_bind(&order.idempotency_key)
-                .push_bind(&order.fingerprint)
-                .push_bind(Json(&order.items))
-                .push_bind(order.card)
-                .push_bind(terms.strategy)
-                .push_bind(terms.payment_key)
-                .push_bind(&terms.traceparent)
-                .push_bind(terms.strategy.has_unique_index())
-                .push_bind(purchase.saga.status())
-                .push_bind(Json(&purchase.saga))
-                .push_bind(Json(&purchase.timings))
-                .push_bind(&driving.claimed_by)
-                .push_bind(*at + driving.claim_ttl)
-                .push_bind(purchase.claim_no)
-                .push_bind(purchase.created_at)
-                .push_bind(at);
-        });
-        sql.push(") as new where not (column10 and exists \
-            (select 1 from purchase where buyer = column2 and idempotency_key = column3)) \
-            on conflict do nothing returning purchase_id");
-        sql.build_query_scalar().fetch_all(c).await
-    })?;
-    Ok(purchases.iter().map(|purchase| inserted.contains(&purchase.id)).collect())
-}
-
 /// Saves purchases at these times. Returns for each whether it was saved, or another driver has claimed it.
 async fn save((db, driving): &(Db, Driving), saves: &[(Purchase, DateTime<Utc>)]) -> sqlx::Result<Vec<bool>> {
+    const SAVED: &str =
+        "with saved (id, claim, status, reason, amount_minor, currency, saga, timings, answer_status,
+        answer_body, cancel_requested, claimed_by, claimed_until, saved_at) as (";
+    const SAVE: &str = "
+        update purchase
+        set status = saved.status, reason = saved.reason, amount_minor = saved.amount_minor, currency = saved.currency,
+            saga = saved.saga, timings = saved.timings, answer_status = saved.answer_status,
+            answer_body = saved.answer_body, cancel_requested = saved.cancel_requested, claimed_by = saved.claimed_by,
+            claimed_until = saved.claimed_until, updated_at = saved_at, changed_at = saved_at
+        from saved
+        where purchase_id = saved.id and claim_no = saved.claim
+        returning purchase_id, claim_no";
     let saved: Vec<(PurchaseId, i64)> = with_writer!(db, c => {
-        let mut sql = QueryBuilder::new("update purchase set status = column3, reason = column4, amount_minor = column5, \
-            currency = column6, saga = column7, timings = column8, answer_status = column9, answer_body = column10, \
-            cancel_requested = column11, claimed_by = column12, claimed_until = column13, updated_at = column14, \
-            changed_at = column14 from (");
+        let mut sql = QueryBuilder::new(SAVED);
         sql.push_values(saves, |mut row, (purchase, at)| {
             let (saga, amount) = (&purchase.saga, purchase.saga.amount());
             // A sold purchase stays pending until its money is captured, so that the recovery worker finds it.
@@ -168,8 +173,7 @@ async fn save((db, driving): &(Db, Driving), saves: &[(Purchase, DateTime<Utc>)]
                 .push_bind(claimed_until)
                 .push_bind(at);
         });
-        sql.push(") as new where purchase_id = column1 and claim_no = column2 returning purchase_id, claim_no");
-        sql.build_query_as().fetch_all(c).await
+        sql.push(")").push(SAVE).build_query_as().fetch_all(c).await
     })?;
     // Two drivers of one purchase may save it at the same moment.
     Ok(saves.iter().map(|(purchase, _)| saved.contains(&(purchase.id.clone(), purchase.claim_no))).collect())

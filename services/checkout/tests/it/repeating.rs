@@ -118,6 +118,7 @@ for_each_engine! {
             }
             let list = shop.get(&format!("/v1/purchases?buyer={strategy}")).await.json();
             assert_eq!(list["purchases"].as_array().unwrap().len(), 1);
+            assert_eq!(list["purchases"][0]["charge_strategy"], "unique", "there is no lock cluster");
         }
         shop.rest().await;
         assert_eq!((shop.world.captures(), shop.world.sold()), (3, 3));

@@ -49,7 +49,7 @@ for_each_engine! {
         assert_eq!(store.get(&written.id).await.unwrap(), Some(written));
     }
 
-    async fn the_unique_index_allows_one_purchase_per_key_except_under_none_and_process(db: TestDb) {
+    async fn the_fence_allows_one_purchase_per_key_except_under_none_and_process(db: TestDb) {
         let store = open(&db).await;
         for &strategy in Strategy::ALL {
             let first = purchase("ann", strategy.name(), strategy);

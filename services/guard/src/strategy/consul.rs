@@ -64,6 +64,7 @@ impl Consul {
 
 impl LockServer for Consul {
     const STRATEGY: Strategy = Strategy::Consul;
+    const HAS_QUEUE: bool = false;
 
     fn ttl(&self) -> Duration {
         self.ttl

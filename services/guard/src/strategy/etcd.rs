@@ -67,6 +67,7 @@ fn number(value: &Value) -> Answer<u64> {
 
 impl LockServer for Etcd {
     const STRATEGY: Strategy = Strategy::Etcd;
+    const HAS_QUEUE: bool = true;
 
     fn ttl(&self) -> Duration {
         self.ttl

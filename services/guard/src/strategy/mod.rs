@@ -1,7 +1,11 @@
-//! The strategies that wait for a lock, one file each, and what their locks have in common: [`HeldLock`].
+//! The strategies that wait for a lock, one file each, and what they have in common: [`LockService`] and [`HeldLock`].
 
 use std::fmt::Debug;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::GuardError;
 
 pub(crate) mod advisory;
 pub(crate) mod consul;
@@ -17,6 +21,22 @@ pub(crate) mod transaction;
 /// A release that is in progress.
 pub(crate) type Releasing = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+/// An acquire that is in progress.
+pub(crate) type Acquiring<'a> =
+    Pin<Box<dyn Future<Output = Result<Box<dyn HeldLock>, GuardError>> + Send + 'a>>;
+
+/// The lock cluster, Redis, etcd or Consul.
+pub(crate) trait LockService: Debug + Send + Sync {
+    /// Acquires all of `names`, which are sorted. Dropped, it leaves nothing behind at the service.
+    fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_>;
+
+    /// Whether the service grants a lock to its waiters in the order of their arrival.
+    fn has_queue(&self) -> bool;
+
+    /// Makes the tokens of later grants higher than this one. Only for a service whose tokens are stored.
+    fn raise_token_floor(&self, _token: u64) {}
+}
+
 /// A lock that a request holds. Dropping it releases the lock in the background.
 pub(crate) trait HeldLock: Debug + Send + Sync {
     /// Returns a number that is higher for each later holder, if the lock service has one.
@@ -28,6 +48,6 @@ pub(crate) trait HeldLock: Debug + Send + Sync {
     /// Stops the keep-alive until the result is dropped, as if the process was paused.
     fn pause_keep_alive(&self) -> Box<dyn Send>;
 
-    /// Passes the lock on to the next request of this instance, or returns what releases it.
-    fn release(self: Box<Self>) -> Option<Releasing>;
+    /// Returns what releases the lock.
+    fn release(self: Box<Self>) -> Releasing;
 }

@@ -4,122 +4,122 @@
 //! requests wait in a queue. See [the lock cluster](../../../../lock-cluster/README.md).
 //!
 //! **What it promises.** No seat is sold twice with `raft`: the row compares the fencing token, and refuses a holder that has lost
-//! its lock. `raft-unfenced` leaves this check out.
+//! its lock. It also compares the row's version, because a paused holder may write *before* its successor, when its token is still
+//! the newest (decision 0013). `raft-unfenced` leaves both checks out.
 //!
 //! **What breaks it.** `raft-unfenced` sells a seat twice if a holder is paused for longer than its session lives. Without a majority
 //! of the nodes, no lock can be granted.
 //!
 //! **Source.** [The Raft paper](https://raft.github.io/raft.pdf); the lock service follows Google's Chubby.
-//!
-//! Requests of this instance that want the same lock queue here, and one of them acquires it. When its section ends, the next
-//! request takes the lock over with its fencing token, which costs no message and no disk write. After [`PASSED_ON_MAX`] requests
-//! the lock is released, so that other instances get it, too.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use lock_client::{ClientConfig, Grant, LockClient, LockError};
 use service_kit::traces;
-use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::sync::{OnceCell, Semaphore};
+use tokio::time::sleep;
 
-use super::{HeldLock, Releasing};
+use super::{Acquiring, HeldLock, LockService, Releasing};
 use crate::GuardError;
-use crate::queue::{Front, Queues};
 
 /// How long a readiness check may take: longer than most elections.
 const CHECK_WITHIN: Duration = Duration::from_millis(1_800);
-/// How many requests of this instance may use a lock one after the other.
-const PASSED_ON_MAX: u32 = 100;
-/// How long a request queues in this instance. After that it queues in the cluster: the request at the front here may have
-/// stopped, and the cluster notices that.
-const QUEUE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a request waits for a cluster that commits nothing: two elections.
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+/// How often the waiting requests check that the cluster still has a majority.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
     config: ClientConfig,
     /// Connected at its first use.
     client: OnceCell<LockClient>,
-    queues: Arc<Queues<Option<PassedOn>>>,
+    /// When a majority last committed a command of this instance.
+    answered_at: Mutex<Instant>,
+    /// One waiting request checks the cluster for all.
+    checking: Semaphore,
 }
 
-/// A lock that waits for the next request of this instance.
-#[derive(Debug)]
-struct PassedOn {
-    grant: Grant,
-    times: u32,
-}
-
-/// A lock that a request holds. Dropping it releases the lock in the background.
-#[derive(Debug)]
-pub(crate) struct ClusterLock {
-    held: PassedOn,
-    front: Option<Front<Option<PassedOn>>>,
-}
-
-impl HeldLock for ClusterLock {
+impl HeldLock for Grant {
     fn fencing_token(&self) -> Option<u64> {
-        Some(self.held.grant.fencing_token())
+        Some(Grant::fencing_token(self))
     }
 
     fn is_lost(&self) -> bool {
-        self.held.grant.is_lost()
+        Grant::is_lost(self)
     }
 
     fn pause_keep_alive(&self) -> Box<dyn Send> {
-        Box::new(self.held.grant.pause_keep_alive())
+        Box::new(Grant::pause_keep_alive(self))
     }
 
-    fn release(self: Box<Self>) -> Option<Releasing> {
-        let Self { held, mut front } = *self;
-        if let Some(front) = &mut front
-            && front.is_awaited()
-            && held.times < PASSED_ON_MAX
-            && !held.grant.is_lost()
-        {
-            *front.value = Some(PassedOn { times: held.times + 1, ..held });
-            return None;
+    fn release(self: Box<Self>) -> Releasing {
+        Box::pin(async move { _ = Grant::release(*self).await })
+    }
+}
+
+impl LockService for Cluster {
+    fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_> {
+        Box::pin(async move {
+            let client = self.client().await.map_err(refused)?;
+            let grant = tokio::select! {
+                biased;
+                grant = client.acquire_traced(names, wait, traces::traceparent()) => grant.map_err(refused)?,
+                error = self.silence(client) => return Err(error),
+            };
+            *self.answered_at() = Instant::now();
+            Ok(Box::new(grant) as Box<dyn HeldLock>)
+        })
+    }
+
+    fn has_queue(&self) -> bool {
+        true
+    }
+
+    fn raise_token_floor(&self, token: u64) {
+        if let Some(client) = self.client.get() {
+            client.raise_token_floor(token);
         }
-        Some(Box::pin(async move { _ = held.grant.release().await }))
     }
 }
 
 impl Cluster {
     pub(crate) fn new(config: ClientConfig) -> Self {
-        Self { config, client: OnceCell::new(), queues: Arc::default() }
+        Self {
+            config,
+            client: OnceCell::new(),
+            answered_at: Mutex::new(Instant::now()),
+            checking: Semaphore::new(1),
+        }
     }
 
-    /// Acquires all of `names`.
-    pub(crate) async fn acquire(
-        &self,
-        names: &[String],
-        wait: Duration,
-    ) -> Result<Box<dyn HeldLock>, GuardError> {
-        if self.config.urls.is_empty() {
-            return Err(GuardError::NotConfigured(
-                "this strategy needs a lock cluster, and none is configured".to_owned(),
-            ));
-        }
+    /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a long queue from a
+    /// missing majority: in both cases no answer comes.
+    async fn silence(&self, client: &LockClient) -> GuardError {
         let called = Instant::now();
-        let queue = names.iter().map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>();
-        let mut front = timeout(wait.min(QUEUE_WAIT_MAX), self.queues.front(&queue.join("\n"))).await.ok();
-        let passed_on = front.as_mut().and_then(|front| front.value.take());
-        if let Some(held) = passed_on.filter(|held| !held.grant.is_lost()) {
-            return Ok(Box::new(ClusterLock { held, front }));
+        loop {
+            let silent_for = called.max(*self.answered_at()).elapsed();
+            let Some(left) = SILENCE_MAX.checked_sub(silent_for) else {
+                return GuardError::LockUnavailable(format!("no majority has answered for {SILENCE_MAX:?}"));
+            };
+            let pause = sleep(left.min(CHECK_EVERY));
+            if silent_for >= CHECK_EVERY
+                && let Ok(_checking) = self.checking.try_acquire()
+                && Box::pin(client.check(left)).await.is_ok()
+            {
+                *self.answered_at() = Instant::now();
+            }
+            pause.await;
         }
-        let client = self.client().await.map_err(refused)?;
-        let wait = wait.saturating_sub(called.elapsed());
-        let traceparent = traces::traceparent();
-        let grant = client.acquire_traced(names, wait, traceparent).await.map_err(refused)?;
-        Ok(Box::new(ClusterLock { held: PassedOn { grant, times: 0 }, front }))
     }
 
-    /// Whether a lock could be acquired now. Without a lock cluster there is nothing to wait for.
+    fn answered_at(&self) -> MutexGuard<'_, Instant> {
+        self.answered_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a lock could be acquired now.
     pub(crate) async fn check(&self) -> Result<(), LockError> {
-        if self.config.urls.is_empty() {
-            return Ok(());
-        }
         self.client().await?.check(CHECK_WITHIN).await
     }
 

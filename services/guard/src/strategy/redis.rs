@@ -79,6 +79,7 @@ impl std::fmt::Debug for Redis {
 
 impl LockServer for Redis {
     const STRATEGY: Strategy = Strategy::Redis;
+    const HAS_QUEUE: bool = false;
 
     fn ttl(&self) -> Duration {
         self.ttl

@@ -3,8 +3,6 @@
 //! A lock belongs to a session, which the server ends if it is not kept alive. Each request has a session for itself while it waits
 //! for its lock and holds it; the next request uses the session again. So a request that stops waiting can end its session, and
 //! the server forgets everything that the request has asked for.
-//!
-//! Requests of this instance that want the same lock queue here, and one of them waits at the server.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -15,9 +13,8 @@ use ticketing_types::Strategy;
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
-use super::{HeldLock, Releasing};
+use super::{Acquiring, HeldLock, LockService, Releasing};
 use crate::GuardError;
-use crate::queue::{Front, Mutexes};
 
 /// How long a server may take for anything but a lock.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(2);
@@ -30,6 +27,8 @@ pub(crate) type Answer<T> = Result<T, String>;
 /// A server that grants locks to sessions.
 pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     const STRATEGY: Strategy;
+    /// See [`LockService::has_queue`].
+    const HAS_QUEUE: bool;
 
     /// How long the server keeps a session that is not kept alive.
     fn ttl(&self) -> Duration;
@@ -53,7 +52,6 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
 #[derive(Debug)]
 pub(crate) struct Sessions<S> {
     server: S,
-    queues: Mutexes,
     idle: Mutex<Vec<Arc<Session>>>,
 }
 
@@ -76,22 +74,30 @@ impl Session {
     }
 }
 
-impl<S: LockServer> Sessions<S> {
-    pub(crate) fn new(server: S) -> Arc<Self> {
-        Arc::new(Self { server, queues: Mutexes::default(), idle: Mutex::default() })
+impl<S: LockServer> LockService for Sessions<S> {
+    fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_> {
+        Box::pin(async move { self.lock(names, wait).await })
     }
 
-    /// Acquires all of `names`. Dropped, it leaves nothing behind at the server.
-    pub(crate) async fn acquire(
+    fn has_queue(&self) -> bool {
+        S::HAS_QUEUE
+    }
+}
+
+impl<S: LockServer> Sessions<S> {
+    pub(crate) fn new(server: S) -> Arc<Self> {
+        Arc::new(Self { server, idle: Mutex::default() })
+    }
+
+    async fn lock(
         self: &Arc<Self>,
         names: &[String],
         wait: Duration,
     ) -> Result<Box<dyn HeldLock>, GuardError> {
         let called = Instant::now();
         let unavailable = |why| GuardError::Unavailable { strategy: S::STRATEGY, why };
-        let front = timeout(wait, self.queues.lock(names)).await.map_err(|_| GuardError::WaitTimeout)?;
         let session = self.session().await.map_err(unavailable)?;
-        let place = Place { sessions: self.clone(), session, names: names.to_vec(), front, is_held: false };
+        let place = Place { sessions: self.clone(), session, names: names.to_vec(), is_held: false };
         let mut lock = Lock { place: Some(place), token: None, keeper: None };
 
         let place = lock.place.as_mut().expect("not released yet");
@@ -161,20 +167,17 @@ struct Place<S> {
     session: Arc<Session>,
     names: Vec<String>,
     is_held: bool,
-    /// The next request of this instance must wait until the server has forgotten this one.
-    front: Vec<Front<()>>,
 }
 
 impl<S: LockServer> Place<S> {
     async fn leave(self) {
-        let Self { sessions, session, names, is_held, front } = self;
+        let Self { sessions, session, names, is_held } = self;
         let server = &sessions.server;
         if is_held && answered(server.unlock(&session.id, &names)).await.is_ok() {
             sessions.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
         } else if let Err(why) = answered(server.end(&session.id, &names)).await {
             tracing::warn!(strategy = %S::STRATEGY, why, "a session was not ended; it will expire");
         }
-        drop(front);
     }
 }
 
@@ -202,9 +205,8 @@ impl<S: LockServer> HeldLock for Lock<S> {
         }))
     }
 
-    fn release(mut self: Box<Self>) -> Option<Releasing> {
-        let place = self.place.take()?;
-        Some(Box::pin(place.leave()))
+    fn release(mut self: Box<Self>) -> Releasing {
+        Box::pin(self.place.take().expect("a lock is released once").leave())
     }
 }
 

@@ -7,7 +7,7 @@ use lock_node::{Node, NodeConfig, Secret};
 use service_kit::Metrics;
 use tempfile::TempDir;
 use testkit::eventually;
-use ticketing_types::Strategy;
+use ticketing_types::{ChargeStrategy, Strategy};
 
 const SHORT: Duration = Duration::from_millis(100);
 const LONG: Duration = Duration::from_secs(20);
@@ -195,34 +195,26 @@ async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_wh
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lock_is_passed_on_inside_an_instance_and_another_instance_gets_it_too() {
+async fn the_lock_of_a_charge_is_never_passed_on() {
     let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
-    let crowd = |guards: &Guards| {
-        let mut crowd = tokio::task::JoinSet::new();
-        for _ in 0..200 {
-            let guards = guards.clone();
-            crowd.spawn(async move {
-                let entry = guards.enter(Strategy::Raft, &names(), LONG).await.expect("a turn");
-                let token = token(entry.rule);
-                tokio::task::yield_now().await;
-                token
-            });
-        }
-        crowd.join_all()
+    let guards = cluster.guards("one").passing_on(LONG);
+    let enter = async || {
+        let entry = guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG).await;
+        token(entry.expect("a turn").rule)
     };
-    let first = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
-    let both = async { tokio::join!(crowd(&one), crowd(&two)) };
-    let (of_one, of_two) = tokio::join!(both, async { drop(first) }).0;
-    for (mine, other) in [(&of_one, &of_two), (&of_two, &of_one)] {
-        let grants: std::collections::BTreeSet<_> = mine.iter().collect();
-        assert!(grants.len() < 100, "200 requests took {} grants", grants.len());
-        assert!(grants.len() > 1, "one grant may serve 101 requests, not 200");
-        assert!(other.iter().all(|token| !grants.contains(token)), "a grant belongs to one instance");
-    }
-    // Nothing is left behind: the lock is free at once.
-    assert!(two.enter(Strategy::Raft, &names(), LONG).await.is_ok());
-    one.close().await;
-    two.close().await;
+    let (first, second) = tokio::join!(enter(), enter());
+    assert!(first < second, "{first}, {second}");
+    guards.close().await;
+    cluster.node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_wait_for_a_held_lock_is_not_taken_for_a_missing_majority() {
+    let cluster = Cluster::start().await;
+    let [one, two] = [(); 2].map(|()| Guards::new(ClientConfig::new([cluster.url()])));
+    let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
+    let refused = two.enter(Strategy::Raft, &names(), Duration::from_secs(5)).await;
+    assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));
+    drop(held);
     cluster.node.shutdown().await;
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
 use service_db::{Db, Migrations, with_tx};
+use service_kit::Metrics;
 use sqlx::migrate::Migrator;
 use testkit::{LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
@@ -91,6 +92,10 @@ macro_rules! contract {
         async fn $name() {
             let Some(world) = World::start(Strategy::$strategy).await else { return };
             tasks_exclude_each_other_and_later_holders_have_higher_tokens(&world).await;
+            if !matches!(world.server, Server::Database(_)) {
+                requests_of_one_instance_share_a_grant_unless_that_is_switched_off(&world).await;
+            }
+            a_busy_instance_does_not_keep_the_lock_from_the_other(&world).await;
             a_wait_ends(&world).await;
             a_cancelled_wait_leaves_nothing(&world).await;
             carts_in_another_order_do_not_block_each_other(&world).await;
@@ -127,6 +132,43 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &W
     assert!(tokens.is_sorted(), "{tokens:?}");
     let has_tokens = !matches!(world.strategy, Strategy::Row | Strategy::Advisory | Strategy::Redis);
     assert_eq!(tokens.first() < tokens.last(), has_tokens, "{tokens:?}");
+}
+
+async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(world: &World) {
+    for (pass_on, grants) in [(LONG, " 1"), (Duration::ZERO, " 3")] {
+        let (guards, metrics) =
+            (world.guards(TTL_LONG).await.passing_on(pass_on), Metrics::new("test", "test-1"));
+        guards.register(&metrics);
+        let work = async || drop(world.enter(&guards, &["a"], LONG).await.expect("a turn"));
+        tokio::join!(work(), work(), work());
+        let metrics = metrics.encode();
+        let counted = metrics.lines().find(|line| line.contains("lock_grants_total{"));
+        assert!(counted.is_some_and(|line| line.ends_with(grants)), "{pass_on:?}: {counted:?}");
+    }
+}
+
+/// Three clients at one instance, with sections of 100 ms. Counts the sections for which the other instance waits.
+async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
+    let [one, two] = world.instances(TTL_LONG).await;
+    drop(world.enter(&two, &["a"], LONG).await.expect("free"));
+    let sections = AtomicU32::new(0);
+    let client = async || {
+        while let Ok(_entry) = world.enter(&one, &["a"], LONG).await {
+            sections.fetch_add(1, SeqCst);
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let buyer = async {
+        let before =
+            testkit::eventually(LONG, "a section", async || Some(sections.load(SeqCst)).filter(|n| *n > 0))
+                .await;
+        let _entry = world.enter(&two, &["a"], LONG).await.expect("a turn");
+        sections.load(SeqCst) - before
+    };
+    tokio::select! {
+        _ = async { tokio::join!(client(), client(), client()) } => panic!("a client got no lock"),
+        waited_for = buyer => assert!(waited_for < 9, "{}: {waited_for} sections", world.strategy),
+    }
 }
 
 async fn a_wait_ends(world: &World) {

@@ -58,7 +58,9 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_named_with
     for (why, address) in &cases {
         let guards = guards(address);
         for strategy in RIVALS {
-            is_unavailable(&guards, strategy, why).await;
+            // Those behind the first one in the queue are answered as soon.
+            let buyer = || is_unavailable(&guards, strategy, why);
+            tokio::join!(buyer(), buyer(), buyer());
         }
     }
 }

@@ -13,6 +13,8 @@ pub(crate) struct Stock {
     pub(crate) max_per_buyer: Option<i64>,
     pub(crate) available: i64,
     pub(crate) version: i64,
+    /// The highest fencing token that has written the stock.
+    pub(crate) fencing_token: i64,
     /// Seats of this event that the buyer holds or owns; 0 if the event has no limit.
     pub(crate) held_or_owned: i64,
     /// Whether the cart wants more than is free, and a placed hold may return some.
@@ -29,10 +31,17 @@ pub(crate) struct CartEvent<'a> {
     pub(crate) stock: Stock,
 }
 
+/// Returns the price of a cart, or why it cannot be held.
+pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, InventoryError> {
+    let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
+    compare(cart)?;
+    Ok(price)
+}
+
 /// Fails unless every event has enough seats for the cart.
 ///
 /// The limit per buyer comes first: waiting does not change it, but seats may return.
-pub(crate) fn compare(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
+fn compare(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
     for CartEvent { id, quantity, stock } in cart {
         let requested = i64::from(*quantity);
         if let Some(limit) = stock.max_per_buyer.filter(|limit| stock.held_or_owned + requested > *limit) {
@@ -54,7 +63,7 @@ pub(crate) fn compare(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
 }
 
 /// Adds up (price, quantity). All prices must have the same currency.
-pub(crate) fn total(lines: impl IntoIterator<Item = (Money, u32)>) -> Result<Money, InventoryError> {
+fn total(lines: impl IntoIterator<Item = (Money, u32)>) -> Result<Money, InventoryError> {
     let mut total: Option<Money> = None;
     for (price, quantity) in lines {
         let sum = total.unwrap_or(Money::zero(price.currency()));
@@ -82,6 +91,7 @@ mod tests {
             max_per_buyer: None,
             available,
             version: 0,
+            fencing_token: 0,
             held_or_owned: 0,
             may_return: false,
             hold_exists: false,

@@ -3,6 +3,8 @@
 //! | module | what it contains |
 //! |---|---|
 //! | [`place`] | places a hold: the critical section of the laboratory |
+//! | [`request`] | a request for a hold, and its retries |
+//! | [`waiting`] | waits for the lock while the cart has a chance |
 //! | [`cart`] | compares a cart with the stock, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
 //! | [`error`] | why a request failed |
@@ -11,6 +13,8 @@ pub(crate) mod cart;
 pub(crate) mod error;
 pub(crate) mod holds;
 pub(crate) mod place;
+pub(crate) mod request;
+pub(crate) mod waiting;
 
 use std::time::Duration;
 
@@ -24,6 +28,7 @@ use crate::store::Store;
 pub(crate) struct Inventory {
     pub(crate) store: Store,
     pub(crate) guards: Guards,
+    pub(crate) waiters: waiting::Waiters,
     pub(crate) faults: Faults,
     pub(crate) settings: Settings,
     pub(crate) tasks: Tasks,

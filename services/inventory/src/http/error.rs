@@ -34,11 +34,7 @@ impl From<InventoryError> for Problem {
             InventoryError::HoldClosed => problem(StatusCode::CONFLICT, "hold-closed"),
             InventoryError::HoldExpired => problem(StatusCode::CONFLICT, "hold-expired"),
             InventoryError::HoldConfirmed => problem(StatusCode::CONFLICT, "hold-confirmed"),
-            InventoryError::Guard(error) => {
-                error.log();
-                let (slug, detail, retry_after) = error.answer();
-                Self::busy(slug, retry_after).detail(detail)
-            }
+            InventoryError::Guard(error) => error.into(),
             InventoryError::Injected(problem) => problem,
             InventoryError::Database(error) => service_db::problem(&error),
         }

@@ -9,7 +9,7 @@ use ticketing_types::{CallContext, HoldId};
 use tracing::Span;
 
 use super::AppState;
-use crate::domain::place::HoldRequest;
+use crate::domain::request::HoldRequest;
 
 /// Hold all seats of a cart for a limited time, or none.
 #[utoipa::path(

@@ -1,20 +1,58 @@
 //! The read and the write of the critical section.
 //!
-//! The four [`WriteRule`]s differ only in how they compute `available` and in one `where` clause: see [`write_event!`].
+//! One `update` decides whether a buyer gets the seats. There are four of them, one for each [`WriteRule`]. If it changes the
+//! event's row, the hold is inserted in the same transaction.
 //!
-//! Every write of an event's row adds one to its `version`. A write that was computed from a read compares the version of that
-//! read, so the strategies that promise to be right are right together, on one event (decision 0013). Only `Plain` does not
-//! compare, and shows what happens then.
+//! Every write adds one to the row's `version`. So the strategies that promise to be right are right together, on one event
+//! (decision 0013).
 
 use guard::WriteRule;
-use service_db::{Tx, UniqueIndex, with_reader, with_tx, with_writer};
-use sqlx::types::Json;
+use service_db::{ConditionalWrite, NewRow, Tx, UniqueIndex, with_reader, with_tx, with_writer};
 use ticketing_types::inventory::HoldView;
-use ticketing_types::{Buyer, EventId, HoldId};
+use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
 
-use super::{PerEngine, Store, now};
+use super::{Store, now};
 use crate::domain::cart::{CartEvent, Stock};
-use crate::domain::place::HoldRequest;
+use crate::domain::request::HoldRequest;
+
+/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`: trusts the read. If another request has sold a seat since, this
+/// overwrites that sale, and the seat is sold again.
+const PLAIN: &str = "
+    update event set available = $available_read - $quantity, version = version + 1
+    where event_id = $event_id";
+
+/// `raft`, `raft-global`. The token refuses a paused holder that writes *after* its successor. The version covers the other
+/// order: the paused holder writes *first*, while its token is still the newest, and the successor must read again. It also
+/// notices the writes that take no lock, such as a released hold.
+const FENCED: &str = "
+    update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
+    where event_id = $event_id and fencing_token <= $token and version = $version_read";
+
+/// `optimistic`, `row`, `advisory`, `etcd`, `consul`: the read is still true if no request has written since.
+const COMPARE_VERSION: &str = "
+    update event set available = $available_read - $quantity, version = version + 1
+    where event_id = $event_id and version = $version_read";
+
+/// `atomic`: does not use the read. The database compares and subtracts in one step.
+const CONDITIONAL: &str = "
+    update event set available = available - $quantity, version = version + 1
+    where event_id = $event_id and available >= $quantity";
+
+/// Reads the event `$1` for the buyer `$2`, whose hold `$3` wants `$4` seats. One statement, so that all of it is of the same
+/// moment. `cross join` lets SQLite begin with the few holds that matter, and not with all that was ever sold.
+const READ: &str = "
+    select e.amount_minor, e.currency, e.max_per_buyer, e.available, e.version, e.fencing_token,
+        case when e.max_per_buyer is null then 0 else (
+            select cast(coalesce(sum(i.quantity), 0) as bigint) from hold h cross join hold_item i
+            where h.buyer = $2 and h.status in ('placed', 'confirmed') and h.cancelled_at is null
+              and i.hold_id = h.hold_id and i.event_id = e.event_id
+        ) end as held_or_owned,
+        e.available < $4 and exists (
+            select 1 from hold h cross join hold_item i
+            where h.status = 'placed' and i.hold_id = h.hold_id and i.event_id = e.event_id
+        ) as may_return,
+        exists (select 1 from hold h where h.hold_id = $3) as hold_exists
+    from event e where e.event_id = $1";
 
 /// The result of the section's write. Everything but `Written` was rolled back.
 #[derive(Debug, PartialEq)]
@@ -32,71 +70,8 @@ pub(crate) enum HoldWrite {
 /// Two requests used one id at the same moment; the second one is refused.
 const ONE_HOLD_PER_ID: UniqueIndex = UniqueIndex { name: "hold_pkey", columns: "hold.hold_id" };
 
-/// The seats of the event `e` that a buyer holds or owns, without cancelled tickets.
-macro_rules! held_or_owned {
-    () => {
-        "(select cast(coalesce(sum(i.quantity), 0) as bigint)
-            from hold h join hold_item i on i.hold_id = h.hold_id
-           where h.buyer = $2 and i.event_id = e.event_id
-             and h.status in ('placed', 'confirmed') and h.cancelled_at is null)"
-    };
-}
-
-/// Writes one event, and with the first event of a cart (`$6`) the hold and its lines: one statement, or for SQLite several
-/// that run as one. It returns a row if the event's row was as `$and` demands, and changes nothing if not: in SQLite,
-/// `changes()` is the number of rows that the statement before has written.
-///
-/// `$1` event, `$2` available and `$4` version as they were read, `$3` quantity, `$5` fencing token, `$7` and more: the hold.
-macro_rules! write_event {
-    (available = $available:literal, $and:literal) => {
-        PerEngine {
-            sqlite: concat!(
-                write_event!(stock, $available, $and), ";",
-                write_event!(hold, "where $6 and changes() = 1;"),
-                write_event!(lines, "key + 1, value ->> 'event_id', value ->> 'quantity' from json_each($15)
-                    where $6 and changes() = 1;"),
-                write_event!(token, "version, $5 from event
-                    where event_id = $1 and $5 is not null and (changes() > 0 or not $6)")
-            ),
-            postgres: concat!(
-                "with taken as (",
-                write_event!(stock, $available, $and),
-                "), placed as (",
-                write_event!(hold, "from taken where $6 returning hold_id"),
-                "), lines as (",
-                write_event!(lines, "number, line ->> 'event_id', cast(line ->> 'quantity' as bigint)
-                    from placed, jsonb_array_elements($15) with ordinality as sent (line, number)"),
-                "), token as (",
-                write_event!(token, "version, $5 from taken where $5 is not null"),
-                ") select version from taken"
-            ),
-        }
-    };
-    (stock, $available:literal, $and:literal) => {
-        concat!(
-            "update event set version = version + 1, available = ", $available,
-            " where event_id = $1 ", $and, " returning version"
-        )
-    };
-    (hold, $from:literal) => {
-        concat!(
-            "insert into hold (hold_id, status, buyer, ttl_ms, amount_minor, currency, strategy, fencing_token,
-                               created_at, expires_at)
-             select $7, 'placed', $8, $9, $10, $11, $12, $5, $13, $14 ",
-            $from
-        )
-    };
-    (lines, $from:literal) => {
-        concat!("insert into hold_item (hold_id, line, event_id, quantity) select $7, ", $from)
-    };
-    (token, $from:literal) => {
-        concat!("insert into accepted_token (event_id, version, fencing_token) select $1, ", $from)
-    };
-}
-
 impl Store {
-    /// The section's read of an event. One statement, so that all of it is of the same moment. In a transaction that has locked
-    /// the event, the read comes after the lock.
+    /// The section's read of an event. In a transaction that has locked the event, the read comes after the lock.
     pub(crate) async fn read_stock(
         &self,
         event_id: &EventId,
@@ -105,32 +80,14 @@ impl Store {
         hold_id: &HoldId,
         tx: Option<&mut Tx>,
     ) -> sqlx::Result<Option<Stock>> {
-        // `cross join` lets SQLite begin with the placed holds, which are few, and not with all that was ever sold.
-        const READ: &str = concat!(
-            "select e.amount_minor, e.currency, e.max_per_buyer, e.available, e.version,
-                    case when e.max_per_buyer is null then 0 else ",
-            held_or_owned!(),
-            " end as held_or_owned,
-                    e.available < $4 and exists (select 1 from hold h cross join hold_item i
-                        where h.status = 'placed' and i.hold_id = h.hold_id and i.event_id = e.event_id)
-                        as may_return,
-                    exists (select 1 from hold h where h.hold_id = $3) as hold_exists
-               from event e where e.event_id = $1"
-        );
-        macro_rules! read {
-            ($c:ident) => {
-                sqlx::query_as(READ)
-                    .bind(event_id)
-                    .bind(buyer)
-                    .bind(hold_id)
-                    .bind(i64::from(quantity))
-                    .fetch_optional($c)
-                    .await
-            };
-        }
+        let quantity = i64::from(quantity);
         match tx {
-            Some(tx) => with_tx!(tx, c => read!(c)),
-            None => with_reader!(self.db, c => read!(c)),
+            Some(tx) => with_tx!(tx, c => {
+                sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
+            }),
+            None => with_reader!(self.db, c => {
+                sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
+            }),
         }
     }
 
@@ -147,79 +104,41 @@ impl Store {
         cart: &[CartEvent<'_>],
         locked: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
-        const OVER_THE_LIMIT: &str =
-            concat!("select ", held_or_owned!(), " > e.max_per_buyer from event e where e.event_id = $1");
-        const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
-        let write_sql = match rule {
-            WriteRule::Plain => write_event!(available = "$2 - $3", ""),
-            WriteRule::Fenced(_) => {
-                write_event!(
-                    available = "$2 - $3, fencing_token = $5",
-                    "and version = $4 and fencing_token <= $5"
-                )
-            }
-            WriteRule::CompareVersion => write_event!(available = "$2 - $3", "and version = $4"),
-            WriteRule::Conditional => write_event!(available = "available - $3", "and available >= $3"),
-        };
-        let (write_sql, token, created_at) = (write_sql.of(&self.db), rule.fencing_token(), now());
-        let checks_limit =
-            |event: &CartEvent<'_>| rule == WriteRule::Conditional && event.stock.max_per_buyer.is_some();
         let write = |mut tx: Tx| async move {
-            for (number, event) in cart.iter().enumerate() {
-                let written: sqlx::Result<Option<i64>> = with_tx!(tx, c => {
-                    sqlx::query_scalar(write_sql)
-                        .bind(event.id)
-                        .bind(event.stock.available)
-                        .bind(i64::from(event.quantity))
-                        .bind(event.stock.version)
-                        .bind(token)
-                        .bind(number == 0)
-                        .bind(&request.id)
-                        .bind(&request.body.buyer)
-                        .bind(request.body.ttl_ms.map(|ttl| i64::from(ttl.get())))
-                        .bind(hold.amount.amount_minor())
-                        .bind(hold.amount.currency().code())
-                        .bind(request.strategy)
-                        .bind(created_at)
-                        .bind(hold.expires_at)
-                        .bind(Json(&request.body.items))
-                        .fetch_optional(c)
-                        .await
-                });
-                let version = match written {
-                    Err(error) if ONE_HOLD_PER_ID.violated_by(&error) => {
-                        return Ok(tx.rollback(HoldWrite::HoldExists));
-                    }
-                    written => written?,
+            // The hold is inserted together with the first event.
+            let mut rows = rows_of_hold(rule, request, hold);
+            for event in cart {
+                let write = take_seats(rule, event).then_insert(rows.drain(..));
+                let refusal = match write.run(&mut tx).await {
+                    Ok(true) if self.exceeds_limit(rule, request, event, &mut tx).await? => HoldWrite::Lost,
+                    Ok(true) => continue,
+                    Ok(false) => why_refused(rule, event.id, &mut tx).await?,
+                    Err(error) if ONE_HOLD_PER_ID.violated_by(&error) => HoldWrite::HoldExists,
+                    Err(error) => return Err(error),
                 };
-                if version.is_none() {
-                    let Some(token) = token else { return Ok(tx.rollback(HoldWrite::Lost)) };
-                    let newest: i64 = with_tx!(tx, c => {
-                        sqlx::query_scalar(NEWEST_TOKEN).bind(event.id).fetch_one(c).await
-                    })?;
-                    return Ok(tx.rollback(match newest > token {
-                        true => HoldWrite::Stale(event.id.clone()),
-                        false => HoldWrite::Lost,
-                    }));
-                }
-                // This rule does not notice a hold that the buyer got since the read. Now the row is locked, and no
-                // further one can come.
-                if checks_limit(event) {
-                    let is_over: bool = with_tx!(tx, c => {
-                        sqlx::query_scalar(OVER_THE_LIMIT).bind(event.id).bind(&request.body.buyer).fetch_one(c).await
-                    })?;
-                    if is_over {
-                        return Ok(tx.rollback(HoldWrite::Lost));
-                    }
-                }
+                return Ok(tx.rollback(refusal));
             }
             Ok(tx.commit(HoldWrite::Written))
         };
         match (locked, cart) {
             (Some(tx), _) => write(tx).await?.finish().await,
-            (None, [event]) if !checks_limit(event) => self.db.write_one(write).await,
+            // One statement, and nothing after it that could need a rollback.
+            (None, [event]) if limit_to_check(rule, event).is_none() => self.db.write_one(write).await,
             _ => self.db.write(write).await,
         }
+    }
+
+    /// Counts the buyer's seats again after the write. The event's row is locked now, so no further hold can come.
+    async fn exceeds_limit(
+        &self,
+        rule: WriteRule,
+        request: &HoldRequest,
+        event: &CartEvent<'_>,
+        tx: &mut Tx,
+    ) -> sqlx::Result<bool> {
+        let Some(limit) = limit_to_check(rule, event) else { return Ok(false) };
+        let stock = self.read_stock(event.id, 0, &request.body.buyer, &request.id, Some(tx)).await?;
+        Ok(stock.is_some_and(|stock| stock.held_or_owned > limit))
     }
 
     /// Counts a write that came too late, after its transaction was rolled back.
@@ -228,4 +147,65 @@ impl Store {
             on conflict (event_id) do update set refused = refused_token.refused + 1";
         with_writer!(self.db, c => sqlx::query(COUNT).bind(event_id).execute(c).await.map(|_| ()))
     }
+}
+
+/// Returns the write that takes the seats of one event.
+fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
+    let statement = match rule {
+        WriteRule::Plain => PLAIN,
+        WriteRule::Fenced(_) => FENCED,
+        WriteRule::CompareVersion => COMPARE_VERSION,
+        WriteRule::Conditional => CONDITIONAL,
+    };
+    // The audit checks that the accepted tokens never fall.
+    let accepted_token = rule.fencing_token().map(|token| {
+        NewRow::of("accepted_token")
+            .set("event_id", event.id.as_str())
+            .set("version", event.stock.version + 1)
+            .set("fencing_token", token)
+    });
+    ConditionalWrite::new(statement)
+        .bind("event_id", event.id.as_str())
+        .bind("quantity", event.quantity)
+        .bind("available_read", event.stock.available)
+        .bind("version_read", event.stock.version)
+        .bind("token", rule.fencing_token())
+        .then_insert(accepted_token)
+}
+
+/// Returns the row of a hold, and one for each line of its cart.
+fn rows_of_hold(rule: WriteRule, request: &HoldRequest, hold: &HoldView) -> Vec<NewRow> {
+    let row = NewRow::of("hold")
+        .set("hold_id", hold.id.as_str())
+        .set("status", "placed")
+        .set("buyer", request.body.buyer.as_str())
+        .set("ttl_ms", request.body.ttl_ms.map(HoldTtlMs::get))
+        .set("amount_minor", hold.amount.amount_minor())
+        .set("currency", hold.amount.currency().code())
+        .set("strategy", request.strategy.name())
+        .set("fencing_token", rule.fencing_token())
+        .set("created_at", now())
+        .set("expires_at", hold.expires_at);
+    let lines = hold.items.lines().iter().zip(1_u32..).map(|(line, number)| {
+        NewRow::of("hold_item")
+            .set("hold_id", hold.id.as_str())
+            .set("line", number)
+            .set("event_id", line.event_id.as_str())
+            .set("quantity", line.quantity.get())
+    });
+    [row].into_iter().chain(lines).collect()
+}
+
+/// Returns the limit per buyer if the write does not keep it: [`CONDITIONAL`] does not notice a hold that the buyer got since
+/// the read.
+fn limit_to_check(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
+    event.stock.max_per_buyer.filter(|_| rule == WriteRule::Conditional)
+}
+
+/// Finds out whether the token has refused a write, or the version.
+async fn why_refused(rule: WriteRule, event_id: &EventId, tx: &mut Tx) -> sqlx::Result<HoldWrite> {
+    const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
+    let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::Lost) };
+    let newest: i64 = with_tx!(tx, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
+    Ok(if newest > token { HoldWrite::Stale(event_id.clone()) } else { HoldWrite::Lost })
 }

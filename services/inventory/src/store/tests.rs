@@ -10,7 +10,7 @@ use ticketing_types::{Buyer, CallContext, EventId, HoldId, SectionTimings, Strat
 
 use super::{HoldWrite, Store, now};
 use crate::domain::cart::{CartEvent, Stock};
-use crate::domain::place::HoldRequest;
+use crate::domain::request::HoldRequest;
 
 struct Fixture {
     store: Store,

@@ -44,8 +44,8 @@ testkit::for_each_engine! {
 
     async fn without_a_lock_the_race_is_real_and_its_damage_is_counted(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
-        let mut oversold = Vec::new();
         for strategy in [Strategy::None, Strategy::Process] {
+            let mut oversold = 0;
             for round in 0..3 {
                 let event = format!("e-{strategy}-{round}");
                 shop.event(&event, CAPACITY).await;
@@ -56,10 +56,10 @@ testkit::for_each_engine! {
                 // How much goes wrong is up to the machine; that every ticket is counted is not.
                 assert_eq!((stock.sold, stock.held), (holds, 0), "{counts:?}");
                 assert_eq!(stock.oversold, (holds - i64::from(CAPACITY)).max(0));
-                oversold.push((strategy.name(), stock.oversold));
+                oversold += stock.oversold;
             }
+            assert!(oversold > 0, "{strategy} oversold nothing in three bursts");
         }
-        eprintln!("oversold: {oversold:?}");
         shop.close().await;
     }
 }

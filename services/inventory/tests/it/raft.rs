@@ -140,6 +140,43 @@ testkit::for_each_engine! {
         cluster.stop().await;
     }
 
+    async fn an_instance_that_never_saw_the_newest_token_sells_after_the_lock_data_is_lost(db: TestDb) {
+        let mut cluster = Cluster::start(1).await.with_high_tokens().await;
+        let (survivor, other) = (cluster.shop(&db).await, cluster.shop(&db).await);
+        other.event("e", 10).await;
+        other.place(0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft).await.is(201);
+        other.close().await;
+        cluster.lose_data().await;
+        assert_eq!(outcomes(&survivor.burst("e", 9, Strategy::Raft).await).get("201"), Some(&9));
+        assert!(tokens(&survivor.records("e").await).is_sorted(), "I8");
+        survivor.close().await;
+        cluster.stop().await;
+    }
+
+    async fn waiters_leave_the_queue_when_the_event_is_sold_out(db: TestDb) {
+        let mut cluster = Cluster::start(1).await;
+        let shop = cluster.shop(&db).await;
+        shop.event("e", 1).await;
+        let (slow, wish) = ([("fault", "inventory.critical-section=delay=2s")], cart("ann", &[("e", 1)]));
+        let ann = || shop.send(0, Method::PUT, "/v1/holds/ann", &slow, Some(&wish));
+        let others = async {
+            eventually(SOON, "ann is inside", async || (shop.fired(0).await == 1).then_some(())).await;
+            join(shop.burst("e", 60, Strategy::Raft), ann()).await
+        };
+        let (first, (others, retry)) = join(ann(), others).await;
+        assert_eq!((first.status, retry.status), (201, 200));
+        assert_eq!(outcomes(&others).get("409 sold-out"), Some(&60));
+        for url in &shop.urls {
+            let metrics = shop.client.get(format!("{url}/metrics")).send().await.expect("an answer");
+            let metrics = metrics.text().await.expect("a text");
+            let line = metrics.lines().find(|line| line.contains("critical_sections_total{"));
+            let sections = line.and_then(|line| line.rsplit(' ').next()?.parse::<u32>().ok());
+            assert!(matches!(sections, Some(1..=4)), "{sections:?} of 30 waiters took the lock");
+        }
+        shop.close().await;
+        cluster.stop().await;
+    }
+
     async fn an_instance_that_gets_no_locks_is_not_ready_and_says_why(db: TestDb) {
         let mut cluster = Cluster::start(1).await;
         let shop = cluster.shop(&db).await;

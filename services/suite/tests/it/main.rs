@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`oversell`] | the same burst, with and without a guard |
 //! | [`retry_storm`] | the same purchase several times under one key |
+//! | [`three_locks`] | what the locks of checkout, inventory and billing prevent, each by itself |
 //! | [`mixed`] | buyers with different strategies on one event |
 //! | [`last_ticket`] | one seat, fifty buyers, two hundred times |
 //! | [`postgres`] | these three on PostgreSQL |
@@ -43,4 +44,5 @@ mod public_port;
 mod releases;
 mod retry_storm;
 mod support;
+mod three_locks;
 mod traces;

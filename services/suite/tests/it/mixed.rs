@@ -10,8 +10,9 @@ use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::door::assert_kept;
 use crate::support::{AllInOne, Crowd, Manner, order};
 
-const SEATS: u32 = 50;
-const BUYERS: u32 = 200;
+/// More seats than the buyers of two strategies want, so the third one must sell some, too.
+const SEATS: u32 = 105;
+const BUYERS: u32 = 150;
 const ROUNDS: u32 = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -36,7 +37,7 @@ async fn sells_every_seat_once(suite: AllInOne) {
         let event = suite.door.event(&format!("mixed-{round}"), SEATS).await;
         let orders = (0..BUYERS).map(|index| {
             let order = order(strategy(index), "mixed", index, &[(&event, 1)]);
-            // Without a pause the others, which wait for no lock, take every seat before the first lock is granted.
+            // Without a pause the others, which wait for no lock, are finished before the first lock is granted.
             let pause = format!("inventory.critical-section=delay={}ms", 5 * index);
             let fault = (order.strategy != Strategy::Raft).then(|| pause.parse().unwrap());
             buyers::Order { idempotency_key: format!("{event}-{index}"), fault, ..order }
@@ -47,7 +48,7 @@ async fn sells_every_seat_once(suite: AllInOne) {
         for record in records.iter().filter(|record| record.answer.is_completed()) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
-        eprintln!("round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
+        assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
         let audit = suite.door.at_rest(&event, Duration::from_secs(30)).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");

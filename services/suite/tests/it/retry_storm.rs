@@ -56,15 +56,17 @@ pub(crate) async fn charges_once(suite: &AllInOne, size: StormPlan) {
     assert_eq!(storm::wrong_duplicates(&records), 0);
 }
 
-/// With `none`, each attempt has a new payment key, so buyers are charged twice.
+/// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot be the cause.
 pub(crate) async fn charges_twice(suite: &AllInOne, size: StormPlan) {
-    let plan = plan(Strategy::None, size);
+    let plan = plan(Strategy::None, StormPlan { lost_replies: 0, ..size });
     let records = run(suite, &plan).await;
     let event = plan.storm_event_id();
     let audit = suite.door.at_rest(&event, REST_WITHIN).await;
     let charges = suite.door.charges_by_key(&event).await;
     let too_many: i64 = charges.values().map(|captures| (captures - 1).max(0)).sum();
     eprintln!("none: {too_many} charges too many for {} keys; {:?}", charges.len(), outcomes(&records));
+    let purchases = suite.door.checkout_book(&event).await.purchases.len();
+    assert_eq!(too_many, (purchases - charges.len()) as i64, "each charge too many is a purchase too many");
     assert!(too_many >= 1, "no buyer was charged twice: {charges:?}");
     assert_eq!(audit.double_charged, too_many, "the audit reads the same ledger");
 }

@@ -74,27 +74,32 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let records = Crowd::release(&door.shop, vec![order], Manner::Once).records().await;
     assert!(records[0].answer.is_completed(), "{records:?}");
 
-    let (trace, path) =
-        eventually(EXPORTED_WITHIN, "the span of the leader and all of its parents", async || {
+    let (trace, paths) =
+        eventually(EXPORTED_WITHIN, "three spans of the leader and all of their parents", async || {
             let spans = spans.lock().unwrap();
-            let leader = spans.values().find(|span| span.name == "acquire" && span.has_token)?;
-            let mut path = vec![leader];
-            while let Some(span) = path.last().filter(|span| !span.parent.is_empty()) {
-                path.push(spans.get(&span.parent)?);
+            let (mut trace, mut paths) = (String::new(), BTreeSet::new());
+            for leader in spans.values().filter(|span| span.name == "acquire" && span.has_token) {
+                let mut path = vec![leader];
+                while let Some(span) = path.last().filter(|span| !span.parent.is_empty()) {
+                    path.push(spans.get(&span.parent)?);
+                }
+                let path: Vec<_> =
+                    path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
+                paths.insert(path.join(" < "));
+                trace.clone_from(&leader.trace);
             }
-            let path: Vec<_> = path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
-            Some((leader.trace.clone(), path))
+            (paths.len() == 3).then_some((trace, paths))
         })
         .await;
     let expected = [
-        "lock-node: acquire",
-        "inventory: lock",
-        "inventory: PUT /v1/holds/{id}",
-        "checkout: PlacingHold",
-        "checkout: POST /v1/purchases",
-        "boxoffice: POST /v1/purchases",
+        "billing: lock < billing: PUT /v1/payments/{id} < checkout: Authorizing",
+        "checkout: lock",
+        "inventory: lock < inventory: PUT /v1/holds/{id} < checkout: PlacingHold",
     ];
-    assert_eq!(path, expected);
+    let whole = |path| {
+        format!("lock-node: acquire < {path} < checkout: POST /v1/purchases < boxoffice: POST /v1/purchases")
+    };
+    assert_eq!(Vec::from_iter(paths), expected.map(whole));
 
     // The last spans are exported before the program ends.
     assert!(program.terminate(Duration::from_secs(10)).await.success());

@@ -64,7 +64,7 @@ fn charged_what_it_costs(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "gateway"]);
     let (mut pending, mut total_minor) = (0, 0);
     for purchase in view.purchases().iter().filter(|_| view.records.gateway.is_some()) {
-        let (id, captures, net) = (&purchase.id, view.captures(purchase), view.net_minor(purchase));
+        let (id, charges, net) = (&purchase.id, view.charges(purchase), view.net_minor(purchase));
         total_minor += net;
         let due = match purchase.status {
             PurchaseStatus::Completed => purchase.amount_minor,
@@ -74,8 +74,8 @@ fn charged_what_it_costs(view: &View<'_>) -> Invariant {
                 Some(net)
             }
         };
-        if captures > 1 {
-            findings.wrong(format!("{id} was charged {captures} times"));
+        if charges > 1 {
+            findings.wrong(format!("{id} was charged {charges} times"));
         } else if due != Some(net) {
             let due = due.map_or("an unknown amount".to_owned(), |due| due.to_string());
             findings.wrong(format!("{id} is {} and was charged {net}, not {due}", status(purchase.status)));
@@ -94,9 +94,9 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "gateway"]);
     let groups = view.by_key();
     for ((buyer, _), group) in &groups {
-        let captures: i64 = group.iter().map(|purchase| view.captures(purchase)).sum();
-        if group.len() > 1 || captures > 1 {
-            let (purchases, charges) = (plural(group.len() as i64, "purchase"), plural(captures, "charge"));
+        let charges: i64 = group.iter().map(|purchase| view.charges(purchase)).sum();
+        if group.len() > 1 || charges > 1 {
+            let (purchases, charges) = (plural(group.len() as i64, "purchase"), plural(charges, "charge"));
             findings.wrong(format!("{buyer} has {purchases} and {charges} under one key"));
         }
     }
@@ -145,7 +145,9 @@ fn nothing_unfinished(view: &View<'_>) -> Invariant {
     }
     for purchase in view.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
         let is_open = |status| matches!(status, PaymentStatus::Authorizing | PaymentStatus::Authorized);
-        if view.payments(purchase).iter().any(|payment| is_open(payment.status)) {
+        // A race can leave several rows of one payment, of which one is ended. I3 counts what the others have charged.
+        let rows = view.payments(purchase);
+        if !rows.is_empty() && rows.iter().all(|payment| is_open(payment.status)) {
             let what =
                 format!("{} is {} and its payment is still open", purchase.id, status(purchase.status));
             if view.now > purchase.updated_at + GRACE { findings.wrong(what) } else { findings.open(what) }

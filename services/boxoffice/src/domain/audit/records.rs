@@ -90,7 +90,13 @@ impl<'a> View<'a> {
         Some(self.hold(purchase).map_or(0, |hold| hold.tickets))
     }
 
-    /// Returns how often the processor charged for a purchase.
+    /// Returns how often the card was charged for a purchase. An authorization that is never captured counts, too: it blocks
+    /// the buyer's money.
+    pub(super) fn charges(&self, purchase: &PurchaseRecord) -> i64 {
+        self.ledger.get(purchase.id.as_str()).map_or(0, |totals| totals.authorizations.max(totals.captures))
+    }
+
+    /// Returns how often the processor took money for a purchase.
     pub(super) fn captures(&self, purchase: &PurchaseRecord) -> i64 {
         self.ledger.get(purchase.id.as_str()).map_or(0, |totals| totals.captures)
     }
@@ -113,8 +119,8 @@ impl<'a> View<'a> {
 
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
-        let captures = |group: Vec<&PurchaseRecord>| group.iter().map(|p| self.captures(p)).sum::<i64>();
-        self.by_key().into_values().map(|group| (captures(group) - 1).max(0)).sum()
+        let charges = |group: Vec<&PurchaseRecord>| group.iter().map(|p| self.charges(p)).sum::<i64>();
+        self.by_key().into_values().map(|group| (charges(group) - 1).max(0)).sum()
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {

@@ -28,7 +28,7 @@ const ALL: [Name; 11] = [
     ("boxoffice", 1),
 ];
 
-/// How long the locks of a dead inventory remain. Shorter than the default, because tests wait for it.
+/// How long the locks of a dead instance remain. Shorter than the default, because tests wait for it.
 const LOCK_SESSION_TTL_MS: &str = "2000";
 
 /// Which inventory a checkout calls.
@@ -118,12 +118,10 @@ impl Programs {
             service => {
                 command.args(["--database-url", &database(dir, service)]);
                 command.arg("--enable-faults");
+                command.args(["--lock-urls", &urls(&ports.lock_clients)]);
+                command.args(["--session-ttl-ms", LOCK_SESSION_TTL_MS]);
                 match service {
-                    "inventory" => {
-                        command.args(["--lock-urls", &urls(&ports.lock_clients)]);
-                        command.args(["--session-ttl-ms", LOCK_SESSION_TTL_MS]);
-                        ports.inventory[at]
-                    }
+                    "inventory" => ports.inventory[at],
                     "billing" => {
                         command.args(["--gateway-urls", &urls(&[ports.gateway])]);
                         ports.billing[at]

@@ -1,0 +1,38 @@
+//! Begins a payment: the critical section of billing.
+//!
+//! A request is delivered twice, and the copies arrive at two instances. Both read "this payment does not exist", both save
+//! it, and both charge the card. The section is the same under every charge strategy. What differs is the lock around it, and
+//! what the write checks: `services/guard/src/fence.rs` has the SQL.
+
+use guard::fence;
+
+use super::error::PaymentError;
+use super::payment::Payment;
+use super::{CRITICAL_SECTION, Payments, Terms};
+
+impl Payments {
+    /// Saves a new payment, which this request then sends to the card gateway. Returns `None` if another request has saved
+    /// it, or has taken over the lock.
+    pub(super) async fn begin(
+        &self,
+        payment: Payment,
+        terms: &Terms,
+    ) -> Result<Option<Payment>, PaymentError> {
+        let (id, strategy) = (payment.payment_id.as_str(), terms.charge_strategy);
+
+        // 1. Lock the payment. The lock ends with this function, so a slow card gateway holds no lock.
+        let mut entry = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait).await?;
+
+        // 2. Read whether the payment exists.
+        let earlier = fence::read(&self.store.db, id, &mut entry).await?;
+
+        // 3. Decide. Without a lock, another request can make the same decision at the same moment.
+        if earlier.is_some() {
+            return Ok(None);
+        }
+        entry.between_read_and_write(self.faults.at(CRITICAL_SECTION, &terms.context).scope(id)).await?;
+
+        // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
+        Ok(self.store.insert(entry.rule, payment.claimed()).await?)
+    }
+}

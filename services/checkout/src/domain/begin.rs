@@ -1,0 +1,42 @@
+//! Begins a purchase: the critical section of checkout.
+//!
+//! A buyer clicks twice, and two requests with the same key arrive at two instances. Both read "no purchase has this key",
+//! both save a purchase, and the buyer pays twice. The section is the same under every charge strategy. What differs is the
+//! lock around it, and what the write checks: `services/guard/src/fence.rs` has the SQL.
+
+use guard::fence;
+use ticketing_types::CallContext;
+
+use super::Checkout;
+use super::error::CheckoutError;
+use super::purchase::Purchase;
+
+/// The fault point between the read and the write.
+pub const CRITICAL_SECTION: &str = "checkout.critical-section";
+
+impl Checkout {
+    /// Saves a new purchase. Returns `false` if another request has used its key, or has taken over the lock.
+    pub(super) async fn begin(
+        &self,
+        purchase: &Purchase,
+        context: &CallContext,
+    ) -> Result<bool, CheckoutError> {
+        let (order, strategy) = (&purchase.order, purchase.terms.charge_strategy);
+
+        // 1. Lock the buyer's key. The lock ends with this function, before any other service is called.
+        let mut entry = self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait).await?;
+
+        // 2. Read which purchase has this key.
+        let earlier = fence::read(&self.store.db, &order.fence_name(), &mut entry).await?;
+
+        // 3. Decide. Without a lock, another request can make the same decision at the same moment.
+        if earlier.is_some() {
+            return Ok(false);
+        }
+        let fault = self.faults.at(CRITICAL_SECTION, context).scope(order.buyer.as_str());
+        entry.between_read_and_write(fault).await.map_err(CheckoutError::Injected)?;
+
+        // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
+        Ok(self.store.insert_under(entry.rule, purchase).await?)
+    }
+}

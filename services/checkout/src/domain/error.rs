@@ -1,0 +1,37 @@
+//! Why a request failed, named for what its client can do next. `http/answer.rs` knows the HTTP statuses.
+
+use guard::GuardError;
+use service_kit::Problem;
+use ticketing_types::PurchaseId;
+
+use super::saga::Rejection;
+
+/// Why a request was refused.
+#[derive(Debug, thiserror::Error)]
+pub enum CheckoutError {
+    #[error("this buyer has used this Idempotency-Key for another cart or card; use a new key")]
+    KeyReused,
+    #[error("the same request is in progress; send it again to get its answer")]
+    InProgress(PurchaseId),
+    /// Nothing was done, and the key can be used again.
+    #[error("{}", .0.detail)]
+    Busy(Rejection),
+    /// Nothing was done or saved: the same request will be refused again.
+    #[error("{}", .0.detail)]
+    SoldOut(Rejection),
+    #[error("this purchase does not exist")]
+    NotFound,
+    #[error("{0}")]
+    Injected(Problem),
+    #[error(transparent)]
+    Database(#[from] sqlx::Error),
+}
+
+/// Without its lock, a request has done nothing.
+impl From<GuardError> for CheckoutError {
+    fn from(error: GuardError) -> Self {
+        error.log();
+        let (slug, detail, _) = error.answer();
+        Self::Busy(Rejection::new(slug, &detail))
+    }
+}

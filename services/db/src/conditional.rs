@@ -1,0 +1,186 @@
+//! [`ConditionalWrite`]: one statement that decides, and the rows that are inserted only if it has changed a row.
+//!
+//! Each critical section of the shop ends like this: "if the stock is as I read it, insert the hold". Other requests wait
+//! for the lock meanwhile, so all of it is sent in one round trip. The engines need different SQL for that. This file writes
+//! it, so that a service contains only the statement that decides.
+
+use chrono::{DateTime, Utc};
+use serde_json::value::{RawValue, to_raw_value};
+use sqlx::{AssertSqlSafe, types::Json};
+
+use crate::{Engine, Tx, tx, with_tx};
+
+/// A statement that changes one row or none, and what is inserted together with that change.
+///
+/// ```
+/// use service_db::{ConditionalWrite, NewRow};
+/// let sale = ConditionalWrite::new("update event set available = available - 1 where event_id = $id and available > 0")
+///     .bind("id", "gala")
+///     .then_insert([NewRow::of("ticket").set("event_id", "gala")]);
+/// ```
+#[derive(Debug)]
+#[must_use = "nothing is written until `.run()`"]
+pub struct ConditionalWrite {
+    statement: &'static str,
+    parameters: Vec<(&'static str, Value)>,
+    rows: Vec<NewRow>,
+}
+
+/// A row to insert.
+#[derive(Debug)]
+pub struct NewRow {
+    table: &'static str,
+    columns: Vec<(&'static str, Value)>,
+}
+
+/// The value of a parameter or of a column. `None` is SQL's null, which has a type in PostgreSQL.
+#[derive(Debug)]
+pub enum Value {
+    Text(Option<String>),
+    Integer(Option<i64>),
+    Time(Option<DateTime<Utc>>),
+    Json(Box<RawValue>),
+}
+
+impl ConditionalWrite {
+    /// Takes a statement whose parameters have names, such as `$event_id`.
+    pub fn new(statement: &'static str) -> Self {
+        Self { statement, parameters: Vec::new(), rows: Vec::new() }
+    }
+
+    /// Sets the parameter `$name`. A parameter that the statement does not use is not sent.
+    pub fn bind(mut self, name: &'static str, value: impl Into<Value>) -> Self {
+        self.parameters.push((name, value.into()));
+        self
+    }
+
+    /// Adds rows that are inserted if the statement changes a row.
+    pub fn then_insert(mut self, rows: impl IntoIterator<Item = NewRow>) -> Self {
+        self.rows.extend(rows);
+        self
+    }
+
+    /// Writes all or nothing. Returns whether the statement has changed a row. For [`crate::Db::write_one`] it counts as
+    /// one statement.
+    pub async fn run(&self, tx: &mut Tx) -> sqlx::Result<bool> {
+        let (sql, values) = self.sql(match tx.__inner() {
+            tx::Inner::Sqlite(_) => Engine::Sqlite,
+            tx::Inner::Postgres { .. } => Engine::Postgres,
+        })?;
+        with_tx!(tx, c => {
+            let query = values.into_iter().fold(sqlx::query(AssertSqlSafe(sql)), |query, value| match value {
+                Value::Text(text) => query.bind(text),
+                Value::Integer(number) => query.bind(number),
+                Value::Time(time) => query.bind(time),
+                Value::Json(json) => query.bind(Json(json)),
+            });
+            query.execute(c).await.map(|done| done.rows_affected() > 0)
+        })
+    }
+
+    /// Returns the SQL with numbered parameters, and their values. No value becomes part of the text.
+    fn sql(&self, engine: Engine) -> sqlx::Result<(String, Vec<&Value>)> {
+        let (statement, mut values) = self.number_parameters()?;
+        let inserts = self.rows.iter().map(|row| row.insert(&mut values));
+        let sql = match engine {
+            // `changes()` is the number of rows that the statement before has written.
+            Engine::Sqlite => {
+                inserts.fold(statement, |sql, insert| sql + "\n; " + &insert + " where changes() > 0")
+            }
+            Engine::Postgres => {
+                let inserts: Vec<_> = inserts
+                    .enumerate()
+                    .map(|(at, insert)| format!(", row_{at} as ({insert} from changed)"))
+                    .collect();
+                format!(
+                    "with changed as ({statement}\n returning 1){} select 1 from changed",
+                    inserts.concat()
+                )
+            }
+        };
+        Ok((sql, values))
+    }
+
+    /// Replaces each `$name` of the statement with `$1`, `$2`, …
+    fn number_parameters(&self) -> sqlx::Result<(String, Vec<&Value>)> {
+        let mut parts = self.statement.split('$');
+        let (mut sql, mut values) = (parts.next().unwrap_or_default().to_owned(), Vec::new());
+        for part in parts {
+            let rest = part.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+            let name = &part[..part.len() - rest.len()];
+            // SQLite would use null for a missing parameter, without an error.
+            let Some((_, value)) = self.parameters.iter().find(|(bound, _)| *bound == name) else {
+                return Err(sqlx::Error::InvalidArgument(format!("the parameter ${name} has no value")));
+            };
+            values.push(value);
+            sql += &format!("${}{rest}", values.len());
+        }
+        Ok((sql, values))
+    }
+}
+
+impl NewRow {
+    /// Begins a row of this table.
+    pub fn of(table: &'static str) -> Self {
+        Self { table, columns: Vec::new() }
+    }
+
+    pub fn set(mut self, column: &'static str, value: impl Into<Value>) -> Self {
+        self.columns.push((column, value.into()));
+        self
+    }
+
+    /// Returns the insert without its condition, and appends its parameters to `values`.
+    fn insert<'a>(&'a self, values: &mut Vec<&'a Value>) -> String {
+        let (mut columns, mut parameters) = (Vec::new(), Vec::new());
+        for (column, value) in &self.columns {
+            values.push(value);
+            columns.push(*column);
+            parameters.push(format!("${}", values.len()));
+        }
+        format!("insert into {} ({}) select {}", self.table, columns.join(", "), parameters.join(", "))
+    }
+}
+
+impl Value {
+    /// Returns the value for a JSON column.
+    pub fn json(data: &impl serde::Serialize) -> Self {
+        Self::Json(to_raw_value(data).expect("plain data with string keys"))
+    }
+}
+
+/// Converts a type, and an `Option` of it.
+macro_rules! value_from {
+    ($type:ty => $variant:ident) => {
+        impl From<Option<$type>> for Value {
+            fn from(value: Option<$type>) -> Self {
+                Self::$variant(value.map(Into::into))
+            }
+        }
+
+        impl From<$type> for Value {
+            fn from(value: $type) -> Self {
+                Some(value).into()
+            }
+        }
+    };
+}
+
+value_from!(&str => Text);
+value_from!(i64 => Integer);
+value_from!(u32 => Integer);
+value_from!(DateTime<Utc> => Time);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parameter_without_a_value_is_an_error() {
+        let write = ConditionalWrite::new("update t set a = $a where b = $a_read").bind("a", 1_i64);
+        assert!(write.number_parameters().expect_err("one is missing").to_string().contains("$a_read"));
+        let write = write.bind("a_read", 0_i64).bind("unused", "x");
+        let (sql, values) = write.number_parameters().expect("all are there");
+        assert_eq!((sql.as_str(), values.len()), ("update t set a = $1 where b = $2", 2));
+    }
+}

@@ -1,0 +1,73 @@
+//! The read and the write with which checkout and billing create something once: a purchase per key, a payment per id.
+//!
+//! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row yet, so both services
+//! have a table `fence(name, token, owner)`. `token` is the highest fencing token that has read the name, and `owner` is
+//! what was created under the name.
+//!
+//! A holder [`read`]s the owner and stores its token in the same statement. From then on, the [`claim`] of each earlier
+//! holder is refused. So a paused holder either has written before that read, and the new holder sees it, or never writes.
+//! Decision 0024 has the alternatives.
+
+use service_db::{ConditionalWrite, Db, NewRow, with_writer};
+
+use crate::{Entry, WriteRule};
+
+/// Has its own commit. If the token were stored only with the claim, a paused holder could write between the read and the
+/// claim of its successor, and both would charge.
+const RAISE_AND_READ: &str = "
+    insert into fence (name, token) values ($1, $2)
+    on conflict (name) do update set token = case when $2 > fence.token then $2 else fence.token end
+    returning token, owner";
+
+/// `raft`: no later holder has read the name, so what this holder has read is still true. It does not look at the owner:
+/// the lock is what keeps two requests apart.
+const CLAIM_FENCED: &str = "
+    update fence set owner = $owner
+    where name = $name and token = $token";
+
+/// `none`, `process`, `raft-unfenced`: trusts the read, and checks nothing.
+const CLAIM_UNCHECKED: &str = "
+    insert into fence (name, token, owner) values ($name, 0, $owner)
+    on conflict (name) do update set owner = $owner";
+
+/// `unique`: the database decides, without a lock and without a read. The new token refuses a `raft` request that has read
+/// "no owner" before.
+const CLAIM_IF_FREE: &str = "
+    insert into fence (name, token, owner) values ($name, 0, $owner)
+    on conflict (name) do update set owner = $owner, token = fence.token + 1
+    where fence.owner is null";
+
+/// Returns the id of what was created under `name`, and refuses all later writes of earlier lock holders.
+///
+/// `unique` needs no read and gets `None`: its claim finds out.
+pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {
+    if entry.rule == WriteRule::Conditional {
+        return Ok(None);
+    }
+    let token = entry.fencing_token().unwrap_or(0).cast_signed();
+    let (newest, owner): (i64, Option<String>) =
+        with_writer!(db, c => sqlx::query_as(RAISE_AND_READ).bind(name).bind(token).fetch_one(c).await)?;
+    if owner.is_none() {
+        entry.learn_token(newest);
+    }
+    Ok(owner)
+}
+
+/// Makes `owner` the owner of `name` and inserts its row, in one transaction. Returns `false` if `rule` refuses that.
+pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<bool> {
+    let statement = match rule {
+        WriteRule::Fenced(_) => CLAIM_FENCED,
+        WriteRule::Plain => CLAIM_UNCHECKED,
+        WriteRule::Conditional | WriteRule::CompareVersion => CLAIM_IF_FREE,
+    };
+    let write = &ConditionalWrite::new(statement)
+        .bind("name", name)
+        .bind("owner", owner)
+        .bind("token", rule.fencing_token())
+        .then_insert([row]);
+    db.write_one(|mut tx| async move {
+        let is_claimed = write.run(&mut tx).await?;
+        Ok(tx.commit(is_claimed))
+    })
+    .await
+}

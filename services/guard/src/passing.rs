@@ -1,0 +1,139 @@
+//! [`Turns`]: how the requests of one instance share a lock service. The same for the lock cluster, Redis, etcd and Consul.
+//!
+//! Requests that want the same locks queue here, in the order of their arrival, and only the first one waits at the lock
+//! service. When its section ends, it may *pass the lock on* to the next request, which costs no message and no disk write.
+//! Other instances wait meanwhile, so a grant is passed on only while it is young (`--lock-pass-on-ms`).
+//!
+//! Requests that share a grant share its fencing token, which then cannot tell them apart. Inventory also compares the
+//! version of the row. Checkout and billing have only the token, and never pass a lock on.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+
+use crate::GuardError;
+use crate::queue::{Front, Queues};
+use crate::strategy::{HeldLock, LockService, Releasing};
+
+/// Without a queue at the lock service, an instance that has held a lock for so long pauses for a tenth of that time.
+/// Otherwise it would get the lock again before another instance notices the release.
+const LONG_HOLD: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(15);
+
+/// A lock service, and the queues of this instance in front of it.
+#[derive(Debug, Clone)]
+pub(crate) struct Turns {
+    service: Arc<dyn LockService>,
+    queues: Arc<Queues<Handover>>,
+}
+
+/// What a request leaves to those behind it.
+#[derive(Debug, Default)]
+struct Handover {
+    /// A lock, and when it was granted.
+    lock: Option<(Box<dyn HeldLock>, Instant)>,
+    /// Why the lock service has failed, and when.
+    failure: Option<(GuardError, Instant)>,
+}
+
+/// The use of a lock by one request.
+#[derive(Debug)]
+pub(crate) struct Turn {
+    pub(crate) lock: Box<dyn HeldLock>,
+    /// Whether the lock came from the request before, without a new grant.
+    pub(crate) was_passed_on: bool,
+    granted_at: Instant,
+    service: Arc<dyn LockService>,
+    front: Mutex<Option<Front<Handover>>>,
+}
+
+impl Turns {
+    pub(crate) fn new(service: Arc<dyn LockService>) -> Self {
+        Self { service, queues: Arc::default() }
+    }
+
+    /// Waits until this request holds all of `names`. Dropped, it leaves the queues.
+    pub(crate) async fn take(&self, names: &[String], wait: Duration) -> Result<Turn, GuardError> {
+        let arrived_at = Instant::now();
+        // Always in the same order: otherwise two carts could wait for each other.
+        let mut names = names.to_vec();
+        names.sort_unstable();
+        names.dedup();
+        let front = timeout(wait, self.queues.front(&names.join("\n"))).await;
+        let mut front = front.map_err(|_| GuardError::WaitTimeout)?;
+
+        // If each waiter found out by itself that the service is down, the last one would wait for all their timeouts.
+        if let Some((error, failed_at)) = &front.value.failure
+            && *failed_at > arrived_at
+        {
+            return Err(error.clone());
+        }
+        let passed_on = front.value.lock.take().filter(|(lock, _)| !lock.is_lost());
+        let was_passed_on = passed_on.is_some();
+        let (lock, granted_at) = match passed_on {
+            Some(passed_on) => passed_on,
+            None => {
+                match self.service.clone().acquire(&names, wait.saturating_sub(arrived_at.elapsed())).await {
+                    Ok(lock) => (lock, Instant::now()),
+                    Err(GuardError::WaitTimeout) => return Err(GuardError::WaitTimeout),
+                    Err(error) => {
+                        front.value.failure = Some((error.clone(), Instant::now()));
+                        return Err(error);
+                    }
+                }
+            }
+        };
+        Ok(Turn {
+            lock,
+            was_passed_on,
+            granted_at,
+            service: self.service.clone(),
+            front: Mutex::new(Some(front)),
+        })
+    }
+}
+
+impl Turn {
+    /// Passes the lock on if a request waits and the grant is younger than `pass_on`. If not, returns what releases it.
+    pub(crate) fn end(self, pass_on: Duration) -> Option<Releasing> {
+        let (mut front, held) = (self.take_front(), self.granted_at.elapsed());
+        if let Some(front) = &mut front
+            && front.is_awaited()
+            && held < pass_on
+        {
+            front.value.lock = Some((self.lock, self.granted_at));
+            return None;
+        }
+        let releasing = self.lock.release();
+        if self.service.has_queue() {
+            // The next request can join the service's queue while the release is on its way.
+            return Some(releasing);
+        }
+        Some(Box::pin(async move {
+            releasing.await;
+            if held >= LONG_HOLD {
+                tokio::spawn(async move {
+                    sleep((held / 10).min(PAUSE_MAX)).await;
+                    drop(front);
+                });
+            }
+        }))
+    }
+
+    /// Stops the keep-alive until the result is dropped. The request stands for a paused process, so the other requests of
+    /// this instance wait at the lock service, as those of another process would.
+    pub(crate) fn pause(&self) -> Box<dyn Send> {
+        drop(self.take_front());
+        self.lock.pause_keep_alive()
+    }
+
+    /// Makes the tokens of later grants higher than `token`.
+    pub(crate) fn raise_token_floor(&self, token: u64) {
+        self.service.raise_token_floor(token);
+    }
+
+    fn take_front(&self) -> Option<Front<Handover>> {
+        self.front.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
