@@ -20,23 +20,52 @@ const START_WITHIN: Duration = Duration::from_secs(60);
 pub struct LockServer {
     name: &'static str,
     ports: Vec<u16>,
+    flags: String,
     dir: tempfile::TempDir,
     program: Program,
 }
 
 impl LockServer {
+    /// The token with which the start asks a Consul that has access rules.
+    pub const CONSUL_TOKEN: &str = "known-to-this-test";
+
     /// Starts `redis`, `etcd` or `consul`. Returns `None` if it is not installed.
     ///
     /// # Panics
     /// If `CI` is set and it is not installed.
     pub async fn start(name: &'static str) -> Option<Self> {
-        let (ports, dir) = (free_ports(3), tempfile::tempdir().expect("a temporary directory can be made"));
-        match Program::spawn(name, command(name, &ports, dir.path())) {
-            Ok(program) => {
-                let server = Self { name, ports, dir, program };
-                server.wait_until_ready().await;
-                Some(server)
-            }
+        Self::start_with(name, "").await
+    }
+
+    /// Starts a server with more flags, separated by spaces.
+    pub async fn start_with(name: &'static str, flags: &str) -> Option<Self> {
+        let server = Self::spawn(name, free_ports(3), flags.to_owned())?;
+        server.wait_until_ready().await;
+        Some(server)
+    }
+
+    /// Starts an etcd cluster of three members, which elect a leader within about half a second.
+    pub async fn etcd_cluster() -> Option<Vec<Self>> {
+        let ports = [(); 3].map(|()| free_ports(3));
+        let all = ports.each_ref().map(|ports| format!("m{0}=http://127.0.0.1:{0}", ports[1])).join(",");
+        let mut members = Vec::new();
+        for ports in ports {
+            let flags = format!(
+                "--name m{} --initial-cluster {all} --heartbeat-interval 50 --election-timeout 400",
+                ports[1]
+            );
+            members.push(Self::spawn("etcd", ports, flags)?);
+        }
+        for member in &members {
+            member.wait_until_ready().await;
+        }
+        Some(members)
+    }
+
+    fn spawn(name: &'static str, ports: Vec<u16>, flags: String) -> Option<Self> {
+        let dir = tempfile::tempdir().expect("a temporary directory can be made");
+        match Program::spawn(name, command(name, &ports, &flags, dir.path())) {
+            Ok(program) => Some(Self { name, ports, flags, dir, program }),
             Err(why) => {
                 let how = match name {
                     "redis" => "apt-get install redis-server",
@@ -75,7 +104,7 @@ impl LockServer {
 
     /// Starts the server again after a [`LockServer::kill`], with the same ports and folder. Redis has lost its data.
     pub async fn start_again(&mut self) {
-        let command = command(self.name, &self.ports, self.dir.path());
+        let command = command(self.name, &self.ports, &self.flags, self.dir.path());
         self.program = Program::spawn(self.name, command).expect("it was installed before");
         self.wait_until_ready().await;
     }
@@ -96,7 +125,9 @@ impl LockServer {
                 // A session needs a leader and a registered node.
                 _ => ("v1/health/state/passing", "serfHealth"),
             };
-            let answer = http.get(format!("{}/{path}", self.url())).send().await.ok()?.text().await.ok()?;
+            let request =
+                http.get(format!("{}/{path}", self.url())).header("x-consul-token", Self::CONSUL_TOKEN);
+            let answer = request.send().await.ok()?.text().await.ok()?;
             answer.contains(ready).then_some(())
         })
         .await;
@@ -114,7 +145,7 @@ impl LockServer {
 
 /// Returns the command that starts a server. Redis and etcd do not wait for the disk, because no test needs the data after a
 /// crash of the machine.
-fn command(name: &str, ports: &[u16], dir: &Path) -> Command {
+fn command(name: &str, ports: &[u16], flags: &str, dir: &Path) -> Command {
     let [port, second, third] = ports else { panic!("a server has three ports") };
     let (url, peers) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{second}"));
     let (program, args) = match name {
@@ -132,11 +163,11 @@ fn command(name: &str, ports: &[u16], dir: &Path) -> Command {
             format!(
                 "agent -server -bootstrap-expect=1 -bind 127.0.0.1 -client 127.0.0.1 -http-port {port} \
                  -serf-lan-port {second} -server-port {third} -dns-port -1 -hcl ports{{serf_wan=-1,grpc=-1}} \
-                 -hcl performance{{raft_multiplier=1}} -log-level error -data-dir data"
+                 -hcl performance{{raft_multiplier=1}} -hcl disable_update_check=true -log-level error -data-dir data"
             ),
         ),
     };
     let mut command = Command::new(program);
-    command.args(args.split_whitespace()).current_dir(dir);
+    command.args(args.split_whitespace()).args(flags.split_whitespace()).current_dir(dir);
     command
 }

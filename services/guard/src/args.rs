@@ -13,16 +13,17 @@ use crate::Guards;
 /// The servers of the strategies `redis`, `etcd` and `consul`. A strategy without its server is not available.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RivalArgs {
-    /// Redis server for the strategy `redis` (redis://HOST:PORT)
-    #[arg(long, env = "REDIS_URL")]
+    /// Redis server for the strategy `redis` (redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS)
+    #[arg(long, env = "REDIS_URL", hide_env_values = true)]
     pub redis_url: Option<String>,
 
-    /// Members of an etcd cluster for the strategy `etcd`, comma-separated (http://HOST:PORT)
-    #[arg(long, env = "ETCD_URLS", value_delimiter = ',')]
+    /// Members of an etcd cluster for the strategy `etcd`, comma-separated (http://[USER:PASSWORD@]HOST:PORT)
+    #[arg(long, env = "ETCD_URLS", hide_env_values = true, value_delimiter = ',')]
     pub etcd_urls: Vec<String>,
 
-    /// Consul agent for the strategy `consul` (http://HOST:PORT)
-    #[arg(long, env = "CONSUL_URL")]
+    /// Consul agent for the strategy `consul` (http://HOST:PORT). Its token comes from CONSUL_HTTP_TOKEN or
+    /// CONSUL_HTTP_TOKEN_FILE
+    #[arg(long, env = "CONSUL_URL", hide_env_values = true)]
     pub consul_url: Option<String>,
 }
 

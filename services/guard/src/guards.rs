@@ -74,16 +74,21 @@ impl Guards {
     /// Adds `redis`, `etcd` and `consul`, if they have a URL. Their locks become free after `ttl` without a keep-alive.
     ///
     /// # Errors
-    /// The URL of Redis is not valid.
-    pub fn with_rivals(self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
-        let redis = urls.redis_url.as_deref().map(|url| Redis::new(url, ttl)).transpose();
-        Ok(Self {
-            redis: redis.context("--redis-url")?.map(|redis| Turns::new(Sessions::new(redis))),
-            etcd: (!urls.etcd_urls.is_empty())
-                .then(|| Turns::new(Sessions::new(Etcd::new(&urls.etcd_urls, ttl)))),
-            consul: urls.consul_url.as_deref().map(|url| Turns::new(Sessions::new(Consul::new(url, ttl)))),
-            ..self
-        })
+    /// A URL is not valid.
+    pub fn with_rivals(mut self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
+        // Compose files and `.env` files often set a variable to nothing.
+        let is_set = |url: &&str| !url.trim().is_empty();
+        if let Some(url) = urls.redis_url.as_deref().filter(is_set) {
+            self.redis = Some(Turns::new(Sessions::new(Redis::new(url, ttl).context("--redis-url")?)));
+        }
+        let members: Vec<_> = urls.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
+        if !members.is_empty() {
+            self.etcd = Some(Turns::new(Sessions::new(Etcd::new(&members, ttl).context("--etcd-urls")?)));
+        }
+        if let Some(url) = urls.consul_url.as_deref().filter(is_set) {
+            self.consul = Some(Turns::new(Sessions::new(Consul::new(url, ttl).context("--consul-url")?)));
+        }
+        Ok(self)
     }
 
     /// Adds what the locks cost to the metrics of the instance.

@@ -1,12 +1,11 @@
 //! `consul`: a key that belongs to a session.
 //!
 //! **How it works.** The client opens a session and renews it. A transaction acquires the keys of all names for the session, or none.
-//! If a key belongs to another session, the client waits until the key changes, and tries again. When a session is not renewed,
-//! Consul ends it and releases its keys.
+//! If a key belongs to another session, the client waits until the key is free, and tries again. When a session is not renewed,
+//! Consul ends it and deletes its keys.
 //!
-//! **What it promises.** No seat is sold twice, if the write is checked. The lock index of a key grows with each holder: it is the
-//! fencing token. A cart has several keys with an index each, so this client takes the index of the transaction, which grows in
-//! the same way and is one number for all keys.
+//! **What it promises.** No seat is sold twice, if the write is checked. The index of the transaction grows with each holder: it
+//! is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its session, if the write is *not* checked. This shop compares the
 //! version of the row, as for `etcd`. A crash costs more time than elsewhere: a session lives for at least 10 seconds, and Consul may
@@ -18,47 +17,98 @@
 //! paper](https://research.google/pubs/the-chubby-lock-service-for-loosely-coupled-distributed-systems/), where the lock delay comes
 //! from
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
+use service_kit::{Secret, input, peer::causes};
 use ticketing_types::Strategy;
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
 
 use super::session::{Answer, LockServer};
+
+/// Calls in progress. Each needs a connection, and Consul accepts 200 from one machine, which may run several instances.
+const CALLS_MAX: usize = 40;
+/// How many of them may wait for a key. Other waiters ask again after [`PAUSE`], so that releases find a connection.
+const WATCHES_MAX: usize = 16;
+const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(crate) struct Consul {
     http: reqwest::Client,
     url: String,
+    token: Option<Secret>,
     ttl: Duration,
+    calls: Semaphore,
+    watches: Semaphore,
 }
 
 impl Consul {
-    pub(crate) fn new(url: &str, ttl: Duration) -> Self {
-        let ttl = ttl.max(Duration::from_secs(10)); // Consul accepts no less
-        Self { http: service_kit::http_client(), url: format!("{}/v1", url.trim_end_matches('/')), ttl }
+    /// Takes the ACL token from the same variables as Consul's own programs.
+    pub(crate) fn new(url: &str, ttl: Duration) -> anyhow::Result<Self> {
+        let token_file = std::env::var_os("CONSUL_HTTP_TOKEN_FILE").filter(|path| !path.is_empty());
+        Ok(Self {
+            http: service_kit::http_client_builder().pool_max_idle_per_host(CALLS_MAX).build()?,
+            url: input::http_url(url).map_err(anyhow::Error::msg)? + "/v1",
+            token: Secret::read(token_file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")?,
+            ttl: ttl.max(Duration::from_secs(10)), // Consul accepts no less
+            calls: Semaphore::new(CALLS_MAX),
+            watches: Semaphore::new(WATCHES_MAX),
+        })
     }
 
     /// Returns the status, the index of the data and the answer.
     async fn call(&self, method: Method, path: &str, body: Value) -> Answer<(StatusCode, u64, Value)> {
-        let request = self.http.request(method, format!("{}/{path}", self.url)).json(&body);
-        let response = request.send().await.map_err(|error| error.to_string())?;
+        let _connection = self.calls.acquire().await;
+        let mut request = self.http.request(method, format!("{}/{path}", self.url));
+        // With a body that it does not read, Consul would not notice that a waiting client has disconnected.
+        if !body.is_null() {
+            request = request.json(&body);
+        }
+        if let Some(token) = &self.token {
+            request = request.bearer_auth(token.expose());
+        }
+        let response = request.send().await.map_err(|error| causes(&error))?;
         let (status, index) = (response.status(), response.headers().get("x-consul-index"));
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or_default();
         let text = response.text().await.map_err(|error| error.to_string())?;
         match serde_json::from_str(&text) {
             Ok(answer) => Ok((status, index, answer)),
             Err(_) if status == StatusCode::NOT_FOUND => Ok((status, index, Value::Null)),
-            Err(_) => Err(format!("{} answered {status} {text:.200}", self.url)),
+            Err(_) => Err(format!("Consul answered {status} {text:.200}")),
         }
     }
 
-    /// Changes all keys or none. An error of Consul is returned as an answer.
-    async fn transaction(&self, verb: &str, session: &str, names: &[String]) -> Answer<Value> {
-        let change =
-            |name: &String| json!({ "KV": { "Verb": verb, "Key": name, "Value": "", "Session": session } });
-        let changes = names.iter().map(change).collect();
-        Ok(self.call(Method::PUT, "txn", changes).await?.2)
+    /// Applies the verbs to all keys or to none. An error of Consul is returned as an answer.
+    async fn transaction(&self, verbs: &[&str], session: &str, names: &[String]) -> Answer<Value> {
+        let mut changes = Vec::new();
+        for name in names {
+            for verb in verbs {
+                changes.push(json!({ "KV": { "Verb": verb, "Key": name, "Value": "", "Session": session } }));
+            }
+        }
+        Ok(self.call(Method::PUT, "txn", changes.into()).await?.2)
+    }
+
+    /// Waits until no session has the key. It only reads: each refused transaction would be a write to Consul's log.
+    async fn release_of(&self, key: &str) -> Answer<()> {
+        let mut read = self.call(Method::GET, &format!("kv/{key}"), Value::Null).await?;
+        while let (_, index, entries) = &read
+            && entries[0]["Session"].is_string()
+        {
+            let watch = self.watches.try_acquire();
+            let path = if watch.is_ok() {
+                // Answers when the key has changed since that index.
+                format!("kv/{key}?index={index}&wait=2s")
+            } else {
+                sleep(PAUSE).await;
+                format!("kv/{key}")
+            };
+            read = self.call(Method::GET, &path, Value::Null).await?;
+        }
+        Ok(())
     }
 }
 
@@ -71,8 +121,7 @@ impl LockServer for Consul {
     }
 
     async fn open(&self) -> Answer<String> {
-        let session =
-            json!({ "TTL": format!("{}s", self.ttl.as_secs()), "LockDelay": "0s", "Name": "last-ticket" });
+        let session = json!({ "TTL": format!("{}s", self.ttl.as_secs()), "LockDelay": "0s", "Behavior": "delete", "Name": "last-ticket" });
         let (_, _, session) = self.call(Method::PUT, "session/create", session).await?;
         session["ID"].as_str().map(str::to_owned).ok_or_else(|| format!("expected a session, not {session}"))
     }
@@ -83,9 +132,8 @@ impl LockServer for Consul {
     }
 
     async fn lock(&self, session: &str, names: &[String]) -> Answer<Option<u64>> {
-        let mut index = 0;
         loop {
-            let answer = self.transaction("lock", session, names).await?;
+            let answer = self.transaction(&["lock"], session, names).await?;
             if let Some(locked) = answer["Results"].as_array() {
                 return Ok(locked.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64()).max());
             }
@@ -94,14 +142,13 @@ impl LockServer for Consul {
             let Some(held) = held.filter(|_| refused["What"].to_string().contains("already held")) else {
                 return Err(format!("Consul refused the lock: {answer}"));
             };
-            // Answers at once the first time, and then when the key has changed since.
-            let path = format!("kv/{held}?index={index}&wait=10s");
-            index = self.call(Method::GET, &path, Value::Null).await?.1;
+            self.release_of(held).await?;
         }
     }
 
     async fn unlock(&self, session: &str, names: &[String]) -> Answer<()> {
-        let answer = self.transaction("unlock", session, names).await?;
+        // Without the check, a late holder would delete the key of the next one.
+        let answer = self.transaction(&["check-session", "delete"], session, names).await?;
         if answer["Results"].is_array() {
             Ok(())
         } else {

@@ -1,11 +1,11 @@
 //! `etcd`: a lock that is bound to a lease.
 //!
-//! **How it works.** The client gets a lease and keeps it alive. To lock a name, etcd creates a key under the name that is deleted with
+//! **How it works.** The client gets a lease and keeps it alive. To lock a name, it creates a key under the name that is deleted with
 //! the lease, and waits until no older key is left. So the requests wait in a queue, and the lock of a crashed holder becomes free
-//! when its lease expires. This client uses etcd's JSON gateway, which needs no gRPC.
+//! when its lease expires. These are the keys and steps of etcd's own lock, so `etcdctl lock` waits in the same queue.
 //!
 //! **What it promises.** No seat is sold twice, if the write is checked. etcd stores a lock on a majority of its members before it
-//! grants the lock. The revision of the store at the grant grows with each holder: it is the fencing token.
+//! grants the lock. The revision at which the key was created grows with each holder: it is the fencing token.
 //!
 //! **What breaks it.** A holder that is paused for longer than its lease, if the write is *not* checked. This shop compares the version
 //! of the row, which also works together with other strategies: the tokens of two lock services cannot be compared (decision
@@ -14,50 +14,91 @@
 //! **Source.** [etcd: Lock service](https://etcd.io/docs/v3.5/dev-guide/api_concurrency_reference_v3/) and [why a lock needs a
 //! version check](https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease)
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+mod members;
+
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use ticketing_types::Strategy;
+use tokio::time::timeout;
 
 use super::session::{Answer, LockServer};
+use members::Members;
+
+/// How long a watch is trusted. Its member may have stopped, so the waiter then reads the queue again.
+const WATCH_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Etcd {
-    http: reqwest::Client,
-    urls: Vec<String>,
-    next: AtomicUsize,
+    members: Members,
     ttl: Duration,
 }
 
 impl Etcd {
-    pub(crate) fn new(urls: &[String], ttl: Duration) -> Self {
-        let urls = urls.iter().map(|url| url.trim_end_matches('/').to_owned()).collect();
+    pub(crate) fn new(urls: &[&str], ttl: Duration) -> anyhow::Result<Self> {
         // A lease has whole seconds, and at least two.
         let ttl = Duration::from_secs(ttl.as_secs_f64().ceil().max(2.0) as u64);
-        Self { http: service_kit::http_client(), urls, next: AtomicUsize::new(0), ttl }
+        Ok(Self { members: Members::new(urls)?, ttl })
     }
 
-    /// Calls the members in turn. One that refuses the connection is skipped.
-    async fn call(&self, path: &str, body: Value) -> Answer<Value> {
-        let mut refused = String::new();
-        for _ in &self.urls {
-            let url = &self.urls[self.next.fetch_add(1, Relaxed) % self.urls.len()];
-            match self.http.post(format!("{url}/v3/{path}")).json(&body).send().await {
-                Ok(response) => {
-                    let is_success = response.status().is_success();
-                    let answer = response.text().await.map_err(|error| error.to_string())?;
-                    let parsed = serde_json::from_str(&answer).ok().filter(|_| is_success);
-                    return parsed.ok_or_else(|| format!("{url} answered {answer:.200}"));
-                }
-                Err(error) if error.is_connect() => refused = format!("{url}: {error}"),
-                Err(error) => return Err(error.to_string()),
+    /// Joins the queue of a name, and waits until no older key is left. Returns the revision of its own key.
+    async fn lock_one(&self, lease: &str, name: &str) -> Answer<u64> {
+        let key = key_of(lease, name)?;
+        let read = json!({ "request_range": queue_of(name) });
+        // The comparison makes a second try change nothing.
+        let join = json!({
+            "compare": [{ "key": key, "target": "CREATE", "create_revision": 0 }],
+            "success": [{ "request_put": { "key": key, "lease": lease } }, read],
+            "failure": [read],
+        });
+        let joined = self.members.call("kv/txn", &join).await?;
+        let last = joined["responses"].as_array().and_then(|responses| responses.last());
+        let mut queue =
+            last.ok_or_else(|| format!("expected a queue, not {joined}"))?["response_range"].clone();
+        loop {
+            let before = match place_of(&key, &queue)? {
+                0 => return number(&queue["kvs"][0]["create_revision"]),
+                place => &queue["kvs"][place - 1]["key"],
+            };
+            if let Ok(Err(why)) = timeout(WATCH_MAX, self.deletion_of(before)).await {
+                tracing::debug!(why, "a watch of etcd failed; reads the queue again");
             }
+            queue = self.members.call("kv/range", &queue_of(name)).await?;
         }
-        Err(refused)
     }
+
+    /// Waits until a key is deleted.
+    ///
+    /// etcd's own lock call watches from a past revision, and etcd serves such a watch only every 100 ms. With two instances
+    /// that would delay each handover. So this watches from now on, and then checks that the key is still there.
+    async fn deletion_of(&self, key: &Value) -> Answer<()> {
+        let watch = json!({ "create_request": { "key": key, "filters": ["NOPUT"] } });
+        let mut messages = self.members.stream("watch", &watch).await?;
+        messages.skip_to(1).await?; // "created"
+        if self.members.call("kv/range", &json!({ "key": key })).await?["kvs"].is_array() {
+            messages.skip_to(2).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the key of a lease in the queue of a name.
+fn key_of(lease: &str, name: &str) -> Answer<String> {
+    let lease: u64 = lease.parse().map_err(|_| "a lease is a number")?;
+    Ok(STANDARD.encode(format!("{name}/{lease:x}")))
+}
+
+/// Returns the request for all keys under a name, the oldest first. `0` is the character after `/`.
+fn queue_of(name: &str) -> Value {
+    let (first, end) = (STANDARD.encode(format!("{name}/")), STANDARD.encode(format!("{name}0")));
+    json!({ "key": first, "range_end": end, "sort_target": "CREATE", "sort_order": "ASCEND" })
+}
+
+fn place_of(key: &str, queue: &Value) -> Answer<usize> {
+    let place = queue["kvs"].as_array().and_then(|keys| keys.iter().position(|entry| entry["key"] == key));
+    place.ok_or_else(|| "the lease has expired in the queue".to_owned())
 }
 
 /// etcd writes 64-bit numbers as text.
@@ -73,39 +114,37 @@ impl LockServer for Etcd {
         self.ttl
     }
 
+    fn repeated_calls(&self) -> usize {
+        self.members.failures()
+    }
+
     async fn open(&self) -> Answer<String> {
-        let lease = self.call("lease/grant", json!({ "TTL": self.ttl.as_secs() })).await?;
+        let lease = self.members.call("lease/grant", &json!({ "TTL": self.ttl.as_secs() })).await?;
         Ok(number(&lease["ID"])?.to_string())
     }
 
     async fn keep_alive(&self, lease: &str, _: &[String]) -> Answer<bool> {
-        let answer = self.call("lease/keepalive", json!({ "ID": lease })).await?;
+        let answer = self.members.call("lease/keepalive", &json!({ "ID": lease })).await?;
         // The answer for a lease that has expired has no TTL.
         Ok(answer["result"]["TTL"].is_string())
     }
 
-    /// Takes the locks in the order of their names: otherwise two carts could wait for each other.
     async fn lock(&self, lease: &str, names: &[String]) -> Answer<Option<u64>> {
-        let (mut names, mut token) = (names.to_vec(), None);
-        names.sort_unstable();
+        let mut token = None;
         for name in names {
-            let locked =
-                self.call("lock/lock", json!({ "name": STANDARD.encode(name), "lease": lease })).await?;
-            token = Some(number(&locked["header"]["revision"])?);
+            token = Some(self.lock_one(lease, name).await?);
         }
         Ok(token)
     }
 
     async fn unlock(&self, lease: &str, names: &[String]) -> Answer<()> {
-        let lease: u64 = lease.parse().map_err(|_| "a lease is a number")?;
         for name in names {
-            let key = format!("{name}/{lease:x}");
-            self.call("lock/unlock", json!({ "key": STANDARD.encode(key) })).await?;
+            self.members.call("kv/deleterange", &json!({ "key": key_of(lease, name)? })).await?;
         }
         Ok(())
     }
 
     async fn end(&self, lease: &str, _: &[String]) -> Answer<()> {
-        self.call("lease/revoke", json!({ "ID": lease })).await.map(|_| ())
+        self.members.call("lease/revoke", &json!({ "ID": lease })).await.map(|_| ())
     }
 }

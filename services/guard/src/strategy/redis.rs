@@ -19,14 +19,16 @@ use std::time::Duration;
 use rand::RngExt as _;
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Client, RedisResult, Script};
+use service_kit::input::with_scheme;
 use ticketing_types::Strategy;
 
 use super::session::{Answer, CALL_MAX, LockServer};
+use crate::Attempts;
 
-/// Sets all keys or none.
+/// Sets all keys or none. A key with the same value is from an earlier try whose answer was lost.
 const LOCK: &str = "
 for i, key in ipairs(KEYS) do
-  if not redis.call('set', key, ARGV[1], 'nx', 'px', ARGV[2]) then
+  if not redis.call('set', key, ARGV[1], 'nx', 'px', ARGV[2]) and redis.call('get', key) ~= ARGV[1] then
     for before = 1, i - 1 do redis.call('del', KEYS[before]) end
     return false
   end
@@ -45,6 +47,8 @@ for _, key in ipairs(KEYS) do
   if redis.call('get', key) == ARGV[1] then redis.call('del', key) end
 end
 return true";
+/// After a restart of Redis, the first call only finds out that its connection is closed. The next one connects again.
+const TRIES_MAX: u32 = 3;
 /// The longest pause between two tries.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
@@ -58,7 +62,8 @@ impl Redis {
     pub(crate) fn new(url: &str, ttl: Duration) -> RedisResult<Self> {
         let config =
             ConnectionManagerConfig::new().set_number_of_retries(1).set_response_timeout(Some(CALL_MAX));
-        let connection = ConnectionManager::new_lazy_with_config(Client::open(url)?, config)?;
+        let connection =
+            ConnectionManager::new_lazy_with_config(Client::open(with_scheme("redis", url))?, config)?;
         Ok(Self { connection, ttl })
     }
 
@@ -67,7 +72,13 @@ impl Redis {
         let script = Script::new(script);
         let mut call = script.prepare_invoke();
         call.key(names).arg(value).arg(self.ttl.as_millis() as u64);
-        call.invoke_async(&mut connection).await.map_err(|error| error.to_string())
+        let mut attempts = Attempts::few(TRIES_MAX);
+        loop {
+            match call.invoke_async(&mut connection).await {
+                Err(error) if error.is_io_error() && !error.is_timeout() && attempts.again().await => {}
+                answer => return answer.map_err(|error| error.to_string()),
+            }
+        }
     }
 }
 

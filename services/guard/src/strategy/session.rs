@@ -33,13 +33,19 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// How long the server keeps a session that is not kept alive.
     fn ttl(&self) -> Duration;
 
+    /// Counts the calls that were sent again because they had no answer. Their first copy may still arrive, so a session from
+    /// before is ended after its use.
+    fn repeated_calls(&self) -> usize {
+        0
+    }
+
     /// Opens a session and returns its id.
     fn open(&self) -> impl Future<Output = Answer<String>> + Send;
 
     /// Keeps a session and its locks alive. Returns `false` if the server has ended the session or released a lock.
     fn keep_alive(&self, session: &str, held: &[String]) -> impl Future<Output = Answer<bool>> + Send;
 
-    /// Waits until the session has all locks, and returns their fencing token.
+    /// Waits until the session has all locks, which are sorted, and returns their fencing token.
     fn lock(&self, session: &str, names: &[String]) -> impl Future<Output = Answer<Option<u64>>> + Send;
 
     /// Releases the locks. The session can be used again.
@@ -61,6 +67,8 @@ struct Session {
     /// By our clock, measured from before the last keep-alive was sent: earlier than by the server's.
     alive_until: Mutex<Instant>,
     pauses: AtomicU32,
+    /// [`LockServer::repeated_calls`] when it was opened.
+    repeated_calls: usize,
 }
 
 impl Session {
@@ -133,7 +141,13 @@ impl<S: LockServer> Sessions<S> {
         }
         let alive_until = Instant::now() + self.server.ttl();
         let id = answered(self.server.open()).await?;
-        Ok(Arc::new(Session { id, alive_until: Mutex::new(alive_until), pauses: AtomicU32::new(0) }))
+        let repeated_calls = self.server.repeated_calls();
+        Ok(Arc::new(Session {
+            id,
+            repeated_calls,
+            alive_until: Mutex::new(alive_until),
+            pauses: AtomicU32::new(0),
+        }))
     }
 
     /// Keeps a session alive until that fails, and returns the reason.
@@ -173,7 +187,10 @@ impl<S: LockServer> Place<S> {
     async fn leave(self) {
         let Self { sessions, session, names, is_held } = self;
         let server = &sessions.server;
-        if is_held && answered(server.unlock(&session.id, &names)).await.is_ok() {
+        if is_held
+            && answered(server.unlock(&session.id, &names)).await.is_ok()
+            && session.repeated_calls == server.repeated_calls()
+        {
             sessions.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
         } else if let Err(why) = answered(server.end(&session.id, &names)).await {
             tracing::warn!(strategy = %S::STRATEGY, why, "a session was not ended; it will expire");

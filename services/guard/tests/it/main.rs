@@ -3,4 +3,5 @@
 mod cluster;
 mod contract;
 mod local;
+mod servers;
 mod unavailable;
