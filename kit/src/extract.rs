@@ -24,10 +24,16 @@ use crate::problem::{FieldError, Problem};
 
 /// Longest body, in bytes.
 pub const BODY_LEN_MAX: usize = 64 * 1024;
+/// Longest body of a route that takes a list, in bytes: see [`crate::HttpService::with_long_bodies`].
+pub const LIST_LEN_MAX: usize = 1024 * 1024;
 /// How much of a longer body is read before it is refused, in bytes.
 const DISCARD_LEN_MAX: usize = 8 * 1024 * 1024;
 /// How long a client may take to send its body.
 const BODY_READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The limit of this request's body, if it is not [`BODY_LEN_MAX`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BodyLimit(pub(crate) usize);
 
 /// A JSON body. 415 for another content type, 413 over 64 KiB, 400 `invalid-request` for everything else.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +53,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
     async fn from_request(request: Request, _state: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         let is_json = is_json(&parts.headers);
-        let bytes = read_body(body).await?;
+        let bytes = read_body_of(&parts, body).await?;
         if !is_json {
             return Err(unsupported_media_type());
         }
@@ -127,25 +133,33 @@ fn is_json(headers: &HeaderMap) -> bool {
 
 /// Reads a body of any type: at most 64 KiB, within ten seconds.
 pub async fn read_body(body: Body) -> Result<Bytes, Problem> {
-    tokio::time::timeout(BODY_READ_TIMEOUT, read(body))
+    read_in_time(body, BODY_LEN_MAX).await
+}
+
+pub(crate) async fn read_body_of(request: &Parts, body: Body) -> Result<Bytes, Problem> {
+    read_in_time(body, request.extensions.get().map_or(BODY_LEN_MAX, |limit: &BodyLimit| limit.0)).await
+}
+
+async fn read_in_time(body: Body, len_max: usize) -> Result<Bytes, Problem> {
+    tokio::time::timeout(BODY_READ_TIMEOUT, read(body, len_max))
         .await
         .unwrap_or_else(|_| Err(Problem::invalid("", "the body did not arrive in time")))
 }
 
-async fn read(mut body: Body) -> Result<Bytes, Problem> {
+async fn read(mut body: Body, len_max: usize) -> Result<Bytes, Problem> {
     let mut kept = Vec::new();
     let mut len = 0;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| Problem::invalid("", "the body could not be read to its end"))?;
         let Ok(data) = frame.into_data() else { continue };
         len += data.len();
-        if len <= BODY_LEN_MAX {
+        if len <= len_max {
             kept.extend_from_slice(&data);
         } else if len > DISCARD_LEN_MAX {
             break;
         }
     }
-    if len > BODY_LEN_MAX { Err(too_large()) } else { Ok(kept.into()) }
+    if len > len_max { Err(too_large(len_max)) } else { Ok(kept.into()) }
 }
 
 impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath<T> {
@@ -204,9 +218,9 @@ fn unsupported_media_type() -> Problem {
         .detail("send a JSON body with Content-Type: application/json")
 }
 
-fn too_large() -> Problem {
+fn too_large(len_max: usize) -> Problem {
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large")
-        .detail(format!("a body has at most {BODY_LEN_MAX} bytes"))
+        .detail(format!("a body has at most {len_max} bytes"))
 }
 
 #[cfg(test)]

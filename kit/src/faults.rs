@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `delay=500ms` | waits |
 //! | `pause=6s` | waits, and first stops what keeps the lock alive ([`Hit::on_pause`]) |
-//! | `error=503` | returns a [`Problem`] |
+//! | `error=503` | returns a [`Problem`]; at a point `….after-…` it has `"outcome": "unknown"` |
 //! | `drop-reply` | continues, but the response is lost |
 //! | `duplicate` | continues; a point that sends a request sends it twice |
 //! | `exit` | aborts the process, as `kill -9` does |
@@ -287,7 +287,11 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
 
 fn injected(point: &str, status: u16) -> Problem {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let problem = Problem::new(status, "injected-fault").detail(format!("armed at {point}"));
+    let mut problem = Problem::new(status, "injected-fault").detail(format!("armed at {point}"));
+    // The work before such a point is done. The status alone would say that it is not.
+    if point.contains(".after-") {
+        problem = problem.with("outcome", "unknown");
+    }
     match status {
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
             problem.retry_after(Duration::from_secs(1))

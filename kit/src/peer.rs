@@ -4,7 +4,8 @@
 //! or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the caller sends *the same request*
 //! again; the other service recognizes it by the id that the caller chose.
 //!
-//! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`.
+//! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`. A problem with
+//! `"outcome": "unknown"` promises nothing, whatever its status is.
 //!
 //! A peer has several instances over one database. Calls alternate between them. An instance that refuses the connection is
 //! skipped.
@@ -247,6 +248,9 @@ fn classify<T: DeserializeOwned>(
     let problem = Problem::decode(status, headers, body);
     let may_retry = headers.contains_key(RETRY_AFTER);
     Err(match status {
+        _ if problem.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown") => {
+            CallError::Unknown { peer, reason: problem.to_string() }
+        }
         StatusCode::SERVICE_UNAVAILABLE if problem.slug.ends_with("-unknown") => {
             CallError::Unknown { peer, reason: problem.to_string() }
         }

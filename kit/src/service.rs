@@ -29,7 +29,7 @@ use tracing::{Instrument as _, Span, field::Empty};
 use utoipa::openapi::OpenApi;
 
 use crate::{
-    extract::read_body,
+    extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
     faults::{Faults, RequestFault},
     health::Checks,
     metrics::Metrics,
@@ -54,6 +54,7 @@ pub struct HttpService {
     faults: Option<Faults>,
     checks: Checks,
     in_flight_max: usize,
+    long_bodies: &'static [&'static str],
 }
 
 impl HttpService {
@@ -66,6 +67,7 @@ impl HttpService {
             faults: None,
             checks: Checks::default(),
             in_flight_max: 4096,
+            long_bodies: &[],
         }
     }
 
@@ -93,9 +95,15 @@ impl HttpService {
         self
     }
 
+    /// Allows bodies of [`LIST_LEN_MAX`] bytes on these routes, which take lists of a thousand entries.
+    pub fn with_long_bodies(mut self, routes: &'static [&'static str]) -> Self {
+        self.long_bodies = routes;
+        self
+    }
+
     /// Completes the service's own routes.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
-        let Self { name, instance, metrics, faults, checks, in_flight_max } = self;
+        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies } = self;
         let around_state = Around {
             service: name,
             instance: HeaderValue::from_str(&instance).unwrap_or(HeaderValue::from_static("unnamed")),
@@ -103,6 +111,7 @@ impl HttpService {
             metrics: metrics.clone(),
             faults: faults.clone().unwrap_or_else(Faults::disabled),
             in_flight: Arc::new(Semaphore::new(in_flight_max)),
+            long_bodies,
         };
         let alive = json!({
             "status": "ok",
@@ -139,6 +148,7 @@ struct Around {
     metrics: Metrics,
     faults: Faults,
     in_flight: Arc<Semaphore>,
+    long_bodies: &'static [&'static str],
 }
 
 async fn around(State(service): State<Around>, mut request: Request, next: Next) -> Response {
@@ -147,10 +157,13 @@ async fn around(State(service): State<Around>, mut request: Request, next: Next)
     let path = request.uri().path().to_owned();
     let route = request.extensions().get::<MatchedPath>().map_or("(none)", MatchedPath::as_str).to_owned();
 
+    if service.long_bodies.contains(&route.as_str()) {
+        request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
+    }
     // A client that sends its body slowly, or never, must not count among the requests in progress.
     if !request.body().is_end_stream() {
         let (parts, body) = request.into_parts();
-        match read_body(body).await {
+        match read_body_of(&parts, body).await {
             Ok(bytes) => request = Request::from_parts(parts, bytes.into()),
             Err(refusal) => return problem::complete(refusal.into_response(), &path),
         }

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
 
-use domain::payments::CALL_TIMEOUT;
+use domain::gateway::CALL_TIMEOUT;
 use domain::{FAULT_POINTS, Payments};
 use workers::settle::Settler;
 
@@ -69,6 +69,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .faults(payments.faults.clone())
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
         .ready_if("locks", guards.clone(), Guards::ready)
+        .with_long_bodies(&["/v1/captures", "/v1/audit-records"])
         .router(http::routes().with_state(state).split_for_parts());
 
     let tasks = payments.tasks.clone();

@@ -37,6 +37,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let router = HttpService::new("gateway", &service.instance)
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
+        .with_long_bodies(&["/v1/captures/many", "/v1/ledger/lookup"])
         .router(http::routes().with_state(state).split_for_parts());
     let running = service_kit::serve(listener, router, service.hosts, shutdown);
     Ok(running.finally(async move { db.close().await }))

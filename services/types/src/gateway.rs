@@ -90,6 +90,9 @@ pub struct LedgerLookup {
 pub struct LedgerTotals {
     pub reference: PaymentId,
     pub authorizations: i64,
+    /// Those that were voided or have expired, and cannot be captured.
+    #[serde(default)]
+    pub voided_authorizations: i64,
     pub captures: i64,
     /// Σ captures, in minor units.
     pub captured_minor: i64,

@@ -171,6 +171,8 @@ names!(
         CardLostReply = "card_lost_reply",
         /// Fails with a 5xx before charging.
         CardFlaky = "card_flaky",
+        /// Is authorized, but the authorization expires before the capture.
+        CardExpiring = "card_expiring",
     }
 );
 

@@ -5,11 +5,13 @@
 //! | [`payment`] | the statuses of a payment, and what each request does to them |
 //! | [`begin`] | the critical section: one payment per id |
 //! | [`payments`] | executes a request: writes the payment, calls the card gateway, records the answer |
+//! | [`gateway`] | calls the card gateway until it answers |
 //! | [`refund`] | refunds |
 //! | [`error`] | why a request failed |
 
 mod begin;
 pub(crate) mod error;
+pub(crate) mod gateway;
 pub(crate) mod payment;
 pub(crate) mod payments;
 pub(crate) mod refund;
@@ -25,7 +27,7 @@ use crate::store::Store;
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
 /// Between the read and the write of a request.
 const CRITICAL_SECTION: &str = "billing.critical-section";
-/// The gateway has answered, and nothing is recorded yet.
+/// The gateway has answered, and nothing is recorded yet. An injected error is returned after the record.
 const AFTER_AUTHORIZE: &str = "billing.after-authorize";
 const AFTER_CAPTURE: &str = "billing.after-capture";
 

@@ -15,8 +15,6 @@ use std::time::Duration;
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use guard::Attempts;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use service_kit::CallError;
 use ticketing_types::billing::AuthorizePayment;
 use ticketing_types::gateway::{Authorize, Capture, Captures, LedgerEntry, Void};
@@ -24,15 +22,10 @@ use ticketing_types::{CallContext, Money, PaymentId, PaymentKey, Strategy};
 use uuid::Uuid;
 
 use super::error::PaymentError;
+use super::gateway::CLAIM;
 use super::payment::{Next, Operation, Payment, Status};
 use super::{AFTER_AUTHORIZE, AFTER_CAPTURE, CRITICAL_SECTION, Payments, Terms};
 
-/// The timeout of a call to the gateway. A card that answers later is asked again.
-pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// Calls of one request. They take a little more than four seconds, which is less than the timeout of our clients (5 s).
-const CALLS_MAX: u32 = 4;
-/// Longer than all calls of a request together.
-const CLAIM: Duration = Duration::from_secs(6);
 /// How long a request waits for another request that works on its payment, before the answer is 503.
 const CLAIM_WAIT: Duration = Duration::from_secs(4);
 
@@ -83,37 +76,20 @@ impl Payments {
             }
             let calls =
                 || Captures { captures: rows.iter().filter_map(|row| row.capture(payment_key)).collect() };
-            let captured: Result<Vec<LedgerEntry>, _> = this.post("/v1/captures/many", &context, calls).await;
-            this.faults.hit_all(AFTER_CAPTURE, &context, scopes()).await?;
+            let mut claimed: Vec<_> = rows.iter().map(|row| row.payment_id.clone()).collect();
+            let captured: Result<Vec<LedgerEntry>, _> =
+                this.post("/v1/captures/many", &context, &claimed, calls).await;
+            let injected = this.faults.hit_all(AFTER_CAPTURE, &context, scopes()).await;
             let captured = captured.map_err(|_| PaymentError::Unknown)?;
             let captured: Vec<_> = captured.into_iter().map(|entry| entry.reference).collect();
             this.store.end_captures(&captured).await?;
+            // The gateway has refused the others. A request for each of them can find out why at once.
+            claimed.retain(|id| !captured.contains(id));
+            this.store.move_claims(&claimed, Utc::now()).await?;
+            injected?;
             Ok(captured)
         };
         self.tasks.finish(work).await
-    }
-
-    /// Posts a request to the gateway until it answers. `request` runs for each try: this is where a fresh key is made.
-    ///
-    /// Every error whose slug the caller does not know means that the outcome is unknown.
-    pub(super) async fn post<B: Serialize, A: DeserializeOwned>(
-        &self,
-        path: &str,
-        context: &CallContext,
-        request: impl Fn() -> B,
-    ) -> Result<A, CallError> {
-        let mut attempts = Attempts::few(CALLS_MAX);
-        loop {
-            match self.gateway.post(path).context(context).json(&request()).send().await {
-                Ok(answer) => return Ok(answer.body),
-                Err(error @ CallError::Refused { .. }) => return Err(error),
-                Err(error) if !attempts.again().await => {
-                    tracing::warn!(path, %error, "the card gateway does not answer");
-                    return Err(error);
-                }
-                Err(error) => tracing::debug!(path, %error, "calls the card gateway again"),
-            }
-        }
     }
 }
 
@@ -163,26 +139,29 @@ impl Request {
         let (payments, context) = (&self.payments, &self.terms.context);
         let reference = &self.id;
         let key = |step: &str| gateway_key(reference, step, self.terms.payment_key);
-        let answer: Result<LedgerEntry, _> = match (row.status, row.request()) {
+        let claimed = slice::from_ref(reference);
+        let (answer, injected) = match (row.status, row.request()) {
             (Status::Authorizing, Some(AuthorizePayment { card, amount, .. })) => {
                 let call = || Authorize { key: key("authorize"), reference: reference.clone(), card, amount };
-                let answer = payments.post("/v1/authorizations", context, call).await;
-                self.fault_point(AFTER_AUTHORIZE).await?;
-                answer
+                let answer = payments.post("/v1/authorizations", context, claimed, call).await;
+                (answer, self.fault_point(AFTER_AUTHORIZE).await)
             }
             (Status::Capturing, Some(_)) => {
                 let call = || row.capture(self.terms.payment_key);
-                let answer = payments.post("/v1/captures", context, call).await;
-                self.fault_point(AFTER_CAPTURE).await?;
-                answer
+                let answer = payments.post("/v1/captures", context, claimed, call).await;
+                (answer, self.fault_point(AFTER_CAPTURE).await)
             }
             (Status::Voiding, _) => {
                 let call = || Void { key: key("void"), reference: reference.clone(), authorization_id: None };
-                payments.post("/v1/voids", context, call).await
+                (payments.post("/v1/voids", context, claimed, call).await, Ok(()))
             }
             _ => return Ok((row, false)),
         };
+        injected.and(self.record(row, answer).await)
+    }
 
+    /// Writes what the gateway has answered, and ends the claim.
+    async fn record(&self, row: Payment, answer: Result<LedgerEntry, CallError>) -> Done {
         let row = Payment { claimed_until: None, ..row };
         let (row, refusal) = match (row.status, answer.as_ref().map_err(|error| error.slug())) {
             (Status::Authorizing, Ok(entry)) => {
@@ -201,7 +180,7 @@ impl Request {
                 (Payment { status: Status::Captured, captured_minor, ..row }, None)
             }
             (Status::Authorizing, Err("reference-closed"))
-            | (Status::Capturing, Err("authorization-voided")) => {
+            | (Status::Capturing, Err("authorization-voided" | "authorization-not-found")) => {
                 (Payment { status: Status::Voided, ..row }, Some(PaymentError::Voided))
             }
             (_, Ok(_)) => (Payment { status: Status::Voided, ..row }, None),

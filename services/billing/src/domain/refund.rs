@@ -58,7 +58,7 @@ impl Payments {
             reference: refund.payment_id.clone(),
             amount: refund.amount,
         };
-        match self.post::<_, LedgerEntry>("/v1/refunds", context, call).await {
+        match self.post::<_, LedgerEntry>("/v1/refunds", context, &[], call).await {
             Ok(entry) => {
                 self.store.end_refund(&refund, Some(&entry.id)).await?;
                 Ok((view(refund), true))

@@ -54,6 +54,23 @@ impl Store {
         })
     }
 
+    /// Sets the end of the claims that a request has on these payments.
+    pub(crate) async fn move_claims(
+        &self,
+        payment_ids: &[PaymentId],
+        until: DateTime<Utc>,
+    ) -> sqlx::Result<()> {
+        if payment_ids.is_empty() {
+            return Ok(());
+        }
+        with_writer!(self.db, c => {
+            let mut sql = QueryBuilder::new("update payment set claimed_until = ");
+            sql.push_bind(until).push(" where claimed_until is not null");
+            push_ids(&mut sql, payment_ids);
+            sql.build().execute(c).await.map(|_| ())
+        })
+    }
+
     /// Ends captures that the gateway has executed.
     pub(crate) async fn end_captures(&self, payment_ids: &[PaymentId]) -> sqlx::Result<()> {
         with_writer!(self.db, c => {

@@ -31,6 +31,19 @@ testkit::for_each_engine! {
         world.stop().await;
     }
 
+    async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
+        let world = World::start(&db).await;
+        let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
+        for some in ids[..400].chunks(50) {
+            futures::future::join_all(some.iter().map(|id| world.put(id, "card_ok").final_answer())).await;
+        }
+        let all = serde_json::json!({ "payment_ids": ids });
+        let captured = world.call(reqwest::Method::POST, "/v1/captures").json(&all).answer().await;
+        assert_eq!(captured.body["payment_ids"].as_array().map(Vec::len), Some(400), "{captured:?}");
+        assert_eq!(world.ledger(&ids[399]).await, ONCE);
+        world.stop().await;
+    }
+
     async fn a_decline_is_an_answer_and_is_replayed(db: TestDb) {
         let world = World::start(&db).await;
         for strategy in STRATEGIES {

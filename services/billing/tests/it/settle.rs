@@ -36,15 +36,14 @@ testkit::for_each_engine! {
         world.stop().await;
     }
 
-    async fn a_crash_between_the_charge_and_its_record_charges_once(db: TestDb) {
+    async fn an_error_after_the_charge_charges_once(db: TestDb) {
         let world = World::start(&db).await;
-        // The answer is there, and then nothing is recorded: what a crash at the worst moment leaves behind.
         let process = |call: RequestBuilder| call.header("lock-strategy", "process");
         let crash = |call: RequestBuilder, point: &str| {
             process(call).header("fault", format!("billing.{point}=error=500")).answer()
         };
         assert_eq!(crash(world.put("p-1", "card_ok"), "after-authorize").await.status, 500);
-        assert_eq!(process(world.put("p-1", "card_ok")).answer().await.status, 201);
+        assert_eq!(process(world.put("p-1", "card_ok")).answer().await.status, 200);
         assert_eq!(crash(world.capture("p-1"), "after-capture").await.status, 500);
         assert_eq!(process(world.capture("p-1")).answer().await.payment_status(), "captured");
         assert_eq!(world.ledger("p-1").await, ONCE);

@@ -115,6 +115,7 @@ const SPANISH = {
   "card_slow: the answer is late": "card_slow: la respuesta llega tarde",
   "card_lost_reply: charged, but the answer is lost": "card_lost_reply: cobrada, pero se pierde la respuesta",
   "card_flaky: the first try fails": "card_flaky: falla el primer intento",
+  "card_expiring: the money cannot be taken": "card_expiring: no se puede cobrar",
   "New key": "Nueva clave",
   "Buy": "Comprar",
   "Send again with the same key": "Enviar otra vez con la misma clave",

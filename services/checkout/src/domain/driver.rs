@@ -74,12 +74,12 @@ impl Checkout {
         false
     }
 
-    /// Leaves the capture of a purchase that was just sold to the worker, which captures many at once. Not for test cards and
-    /// injected faults: they show what can happen to a single capture.
+    /// Leaves the capture of a purchase that was just sold to the worker, which captures many at once. Not for injected faults and
+    /// most test cards: they show what can happen to a single capture.
     fn capture_later(&self, purchase: &Purchase, context: &CallContext) -> bool {
         purchase.saga.state() == State::Capturing
             && !purchase.cancel_requested
-            && purchase.order.card == Card::CardOk
+            && matches!(purchase.order.card, Card::CardOk | Card::CardExpiring)
             && context.fault.spec.is_none()
             && self.sold.try_send(purchase.clone()).is_ok()
     }

@@ -8,7 +8,7 @@
 //! | place hold | release hold | inventory | sold out, limit, unknown event, … |
 //! | authorize | void payment | billing | declined |
 //! | **confirm hold** (the pivot) | nothing | inventory | only if the hold has expired or was released |
-//! | capture | refund, if the buyer cancels | billing | no |
+//! | capture | refund, if the buyer cancels | billing | only if the processor has ended the authorization |
 //!
 //! The buyer gets the answer after the pivot. The money is reserved by then, and is captured soon afterwards.
 //!
@@ -21,8 +21,8 @@
 //!   rejected ◀── void payment
 //! ```
 //!
-//! Before the pivot everything can be undone. After it the purchase can only be completed: reserved money can always be
-//! captured.
+//! Before the pivot everything can be undone. After it the seats stay sold. If the capture is refused, the tickets are revoked,
+//! and the purchase ends as cancelled.
 //!
 //! # Rules
 //!
@@ -81,6 +81,8 @@ pub enum State {
 
     Refunding,
     Cancelled,
+    /// The money cannot be captured, so the tickets are cancelled.
+    RevokingTickets,
 }
 
 /// The outcome of a step.
@@ -146,7 +148,7 @@ impl Saga {
                     State::Capturing => State::Completed,
                     State::ReleasingHold if self.authorized => State::VoidingPayment,
                     State::ReleasingHold | State::VoidingPayment => State::Rejected,
-                    State::Refunding => State::Cancelled,
+                    State::Refunding | State::RevokingTickets => State::Cancelled,
                     over @ (State::Completed | State::Rejected | State::Busy | State::Cancelled) => over,
                 };
             }
@@ -159,6 +161,7 @@ impl Saga {
                 }
                 // The hold is confirmed. Confirming it again returns its tickets.
                 State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
+                State::Capturing => self.turn(State::RevokingTickets, why),
                 // These steps cannot be refused and not be undone. The purchase stays unfinished, and the step is repeated.
                 _ => {}
             },

@@ -47,6 +47,10 @@ impl Checkout {
                 let call = self.billing.post(format!("/v1/payments/{id}/void"));
                 send::<PaymentView>(call, context).await.map(|_| done(None))
             }
+            State::RevokingTickets => {
+                let call = self.inventory.post(format!("/v1/holds/{id}/cancel"));
+                send::<()>(call, context).await.map(|()| done(None))
+            }
             State::Refunding => {
                 let tickets = self.inventory.post(format!("/v1/holds/{id}/cancel"));
                 // Without an amount all that is left is refunded. The id makes a retry the same refund.
@@ -133,6 +137,7 @@ fn failed(state: State, error: CallError) -> Outcome {
         // another refusal (a wrong route, a request that was not understood) says nothing about that.
         (State::ConfirmingHold, slug) => matches!(slug, "hold-expired" | "hold-closed" | "hold-not-found"),
         (State::ReleasingHold, slug) => slug == "hold-confirmed",
+        (State::Capturing, slug) => slug == "payment-voided",
         _ => false,
     };
     match error {

@@ -35,7 +35,7 @@ pub(crate) fn on_authorize(card: Card, failed: usize, charged: usize) -> OnAutho
         Card::CardFlaky if failed == 0 && first_charge => OnAuthorize::Fail,
         Card::CardSlow if first_charge => OnAuthorize::Pay(Manner::Late),
         Card::CardLostReply if first_charge => OnAuthorize::Pay(Manner::Lost),
-        Card::CardOk | Card::CardFlaky | Card::CardSlow | Card::CardLostReply => {
+        Card::CardOk | Card::CardExpiring | Card::CardFlaky | Card::CardSlow | Card::CardLostReply => {
             OnAuthorize::Pay(Manner::AtOnce)
         }
     }

@@ -66,9 +66,10 @@ impl History {
         self.names(EntryKind::Capture, authorization_id)
     }
 
-    /// Whether the authorization was voided, alone or with the whole reference.
+    /// Whether the authorization was voided, alone or with the whole reference, or has expired.
     pub(crate) fn is_voided(&self, authorization_id: &str) -> bool {
-        self.is_closed() || self.names(EntryKind::Void, authorization_id)
+        let card = self.authorization(authorization_id).and_then(|line| line.card);
+        card == Some(Card::CardExpiring) || self.is_closed() || self.names(EntryKind::Void, authorization_id)
     }
 
     /// Returns the authorizations that still reserve money.
@@ -82,6 +83,10 @@ impl History {
         LedgerTotals {
             reference,
             authorizations: count(EntryKind::Authorize),
+            voided_authorizations: self
+                .of_kind(EntryKind::Authorize)
+                .map(|line| i64::from(self.is_voided(&line.id)))
+                .sum(),
             captures: count(EntryKind::Capture),
             captured_minor: self.sum_minor(EntryKind::Capture),
             refunded_minor: self.sum_minor(EntryKind::Refund),

@@ -67,7 +67,7 @@ pub(crate) enum Refusal {
     ReferenceClosed,
     #[error("there is no such authorization of this reference")]
     AuthorizationNotFound,
-    #[error("this authorization was voided")]
+    #[error("this authorization was voided or has expired")]
     AuthorizationVoided,
     #[error("the money was already captured: refund it instead")]
     AlreadyCaptured,

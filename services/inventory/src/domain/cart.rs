@@ -33,6 +33,10 @@ pub(crate) struct CartEvent<'a> {
 
 /// Returns the price of a cart, or why it cannot be held.
 pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, InventoryError> {
+    // Checkout gives this answer from memory, without knowing the buyer's limit or the prices. A retry must get the same.
+    if cart.iter().all(|event| event.stock.available == 0 && !event.stock.may_return) {
+        check_seats(cart)?;
+    }
     let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
     compare(cart)?;
     Ok(price)
@@ -49,6 +53,10 @@ fn compare(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
             return Err(InventoryError::LimitReached { event_id, limit, held_or_owned, requested });
         }
     }
+    check_seats(cart)
+}
+
+fn check_seats(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
     let short: Vec<_> = cart
         .iter()
         .filter(|event| event.stock.available < i64::from(event.quantity))

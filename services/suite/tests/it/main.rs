@@ -13,6 +13,7 @@
 //! | [`processes`] | services as separate programs, killed in turn |
 //! | [`paused_holder`] | a lock holder that is paused for longer than its session lives |
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
+//! | [`money`] | a card processor that is slow or ends an authorization, and errors after a commit |
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
 //! | [`bad_input`] | invalid requests |
@@ -35,6 +36,7 @@ mod lifecycle;
 mod limit;
 mod lock_token;
 mod mixed;
+mod money;
 mod outages;
 mod oversell;
 mod paused_holder;

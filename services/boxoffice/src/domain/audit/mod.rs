@@ -57,15 +57,7 @@ pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -
         charged_without_ticket: count(&view, |p| {
             p.status != PurchaseStatus::Pending && view.net_minor(p) > 0 && view.tickets(p) == Some(0)
         }),
-        ticket_without_charge: count(&view, |p| {
-            let owes = p.amount_minor.is_none_or(|amount| amount > 0);
-            let has_tickets = view.tickets(p).is_some_and(|tickets| tickets > 0);
-            p.status != PurchaseStatus::Pending
-                && owes
-                && has_tickets
-                && records.gateway.is_some()
-                && view.captures(p) == 0
-        }),
+        ticket_without_charge: count(&view, |p| view.has_unpaid_tickets(p)),
         stale_tokens_rejected: records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected),
         invariants,
         verdict,

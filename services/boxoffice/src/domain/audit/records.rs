@@ -107,6 +107,24 @@ impl<'a> View<'a> {
         totals.map_or(0, |totals| totals.captured_minor - totals.refunded_minor)
     }
 
+    /// Whether a purchase has valid tickets, and its money is neither taken nor about to be.
+    pub(super) fn has_unpaid_tickets(&self, purchase: &PurchaseRecord) -> bool {
+        let is_due = match purchase.status {
+            PurchaseStatus::Pending => {
+                let totals = self.ledger.get(purchase.id.as_str());
+                totals.is_some_and(|totals| totals.voided_authorizations >= totals.authorizations.max(1))
+            }
+            // With a reason, the shop has cancelled the tickets because they could not be paid.
+            PurchaseStatus::Cancelled => purchase.reason.is_none(),
+            PurchaseStatus::Completed | PurchaseStatus::Rejected => true,
+        };
+        is_due
+            && purchase.amount_minor.is_none_or(|amount| amount > 0)
+            && self.tickets(purchase).is_some_and(|tickets| tickets > 0)
+            && self.records.gateway.is_some()
+            && self.captures(purchase) == 0
+    }
+
     /// Groups the purchases by buyer and idempotency key.
     pub(super) fn by_key(&self) -> BTreeMap<(&'a str, &'a str), Vec<&'a PurchaseRecord>> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();

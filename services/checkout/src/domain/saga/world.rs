@@ -68,6 +68,8 @@ pub(super) enum Payment {
     Captured,
     Voided,
     Refunded,
+    /// The processor has ended the authorization.
+    Expired,
 }
 
 /// Inventory, billing and the gateway, as far as one purchase can see them.
@@ -140,7 +142,7 @@ impl World {
                 }
                 Payment::Never => self.payment = Payment::Authorized,
                 Payment::Authorized | Payment::Captured | Payment::Refunded => {}
-                Payment::Declined | Payment::Voided => {
+                Payment::Declined | Payment::Voided | Payment::Expired => {
                     return rejected("payment-declined");
                 }
             },
@@ -152,7 +154,13 @@ impl World {
                 Hold::Confirmed => {}
                 Hold::Never | Hold::Released | Hold::Expired => return hold_expired,
             },
+            State::RevokingTickets => assert_eq!(self.payment, Payment::Expired, "paid tickets are revoked"),
             State::Capturing => match self.payment {
+                Payment::Expired => return rejected("payment-voided"),
+                Payment::Authorized if refuse => {
+                    self.payment = Payment::Expired;
+                    return rejected("payment-voided");
+                }
                 Payment::Authorized => {
                     self.payment = Payment::Captured;
                     self.captured += price().amount_minor();
@@ -168,7 +176,7 @@ impl World {
             }
             State::VoidingPayment => match self.payment {
                 Payment::Never | Payment::Authorized | Payment::Declined => self.payment = Payment::Voided,
-                Payment::Voided => {}
+                Payment::Voided | Payment::Expired => {}
                 Payment::Captured | Payment::Refunded => panic!("a void of taken money: {self:?}"),
             },
             State::ReleasingHold => match self.hold {
@@ -218,7 +226,8 @@ impl World {
                 assert_ne!(self.payment, Payment::Authorized, "money is stuck: {self:?}");
             }
             PurchaseStatus::Cancelled => {
-                assert_eq!((kept, self.payment), (0, Payment::Refunded), "{self:?}");
+                let end = if saga.rejection().is_some() { Payment::Expired } else { Payment::Refunded };
+                assert_eq!((kept, self.payment), (0, end), "{self:?}");
             }
             PurchaseStatus::Pending => panic!("unfinished: {saga:?}"),
         }

@@ -126,6 +126,7 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
     gateway.totals.push(LedgerTotals {
         reference: id.payment(),
         authorizations: 1,
+        voided_authorizations: 0,
         captures: i64::from(sold),
         captured_minor,
         refunded_minor,
