@@ -63,6 +63,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
 
 /// Parses a JSON body, which must be an object. (serde would accept a list of the values without their names.)
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+    // Some editors begin a file with a byte order mark.
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if bytes.trim_ascii_start().starts_with(b"[") {
         return Err(Problem::invalid("", "must be a JSON object"));
     }
@@ -81,7 +83,10 @@ fn explain(pointer: String, error: &serde_json::Error) -> Problem {
     let (mut pointer, reason) = match error.classify() {
         Category::Data => {
             let reason = text.rfind(" at line ").map_or(text.as_str(), |at| &text[..at]);
-            (pointer, reason.to_owned())
+            match reason.rsplit_once(", expected ") {
+                Some((found, expected)) => (pointer, format!("{found}, expected {}", in_words(expected))),
+                None => (pointer, reason.to_owned()),
+            }
         }
         Category::Eof | Category::Syntax | Category::Io => (String::new(), format!("not valid JSON: {text}")),
     };
@@ -91,6 +96,22 @@ fn explain(pointer: String, error: &serde_json::Error) -> Problem {
         pointer.push_str(field);
     }
     Problem::invalid_request(vec![FieldError { pointer, reason }])
+}
+
+/// Describes a type of Rust, which serde names in its errors, for a client that knows only JSON.
+fn in_words(expected: &str) -> &str {
+    match expected.trim_start_matches("a nonzero ") {
+        "u8" => "a whole number up to 255",
+        "u16" => "a whole number from 0 to 65535",
+        "u32" => "a whole number from 0 to 4294967295",
+        "u64" | "usize" => "a whole number of 0 or more, with up to 19 digits",
+        "i32" | "i64" => "a whole number",
+        "f32" | "f64" => "a number",
+        "a sequence" => "a list",
+        name if name == "a map" || name.starts_with("struct ") => "an object",
+        name if name.contains("enum ") || name.contains("struct ") => "another kind of value",
+        _ => expected,
+    }
 }
 
 fn pointer_of(path: &serde_path_to_error::Path) -> String {
@@ -180,10 +201,10 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath
                 return Err(Problem::invalid(format!("/{key}"), "is not valid UTF-8"));
             }
             ErrorKind::ParseError { value, expected_type } => {
-                (0, format!("{value:?} is not a valid {expected_type}"))
+                (0, format!("{value:?} is not {}", in_words(expected_type)))
             }
             ErrorKind::ParseErrorAtIndex { index, value, expected_type } => {
-                (index, format!("{value:?} is not a valid {expected_type}"))
+                (index, format!("{value:?} is not {}", in_words(expected_type)))
             }
             other => (0, other.to_string()),
         };
@@ -246,6 +267,17 @@ mod tests {
         assert_eq!(problem.slug, "invalid-request");
         let errors = problem.member::<Vec<serde_json::Value>>("errors").expect("a list");
         errors[0]["pointer"].as_str().expect("a pointer").to_owned()
+    }
+
+    #[test]
+    fn no_message_names_a_type_of_rust() {
+        for (items, expected) in
+            [("[7]", "an object"), ("7", "a list"), (r#"[{"quantity": "1"}]"#, "a whole number up to 255")]
+        {
+            let body = format!("\u{feff}{{\"buyer\": \"b\", \"items\": {items}}}");
+            let problem = parse::<Cart>(body.as_bytes()).expect_err(items).to_string();
+            assert!(problem.ends_with(expected), "{problem}");
+        }
     }
 
     #[test]

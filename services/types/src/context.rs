@@ -12,6 +12,24 @@ use service_kit::{Problem, RequestFault};
 
 use crate::{ChargeStrategy, PaymentKey, Strategy, header};
 
+/// The points that a `Fault` header can name. The first service checks it, because a later one may never be called.
+pub const FAULT_POINTS: &[&str] = &[
+    "billing.after-authorize",
+    "billing.after-capture",
+    "billing.critical-section",
+    "checkout.after-authorize",
+    "checkout.after-capture",
+    "checkout.after-confirm",
+    "checkout.after-hold",
+    "checkout.critical-section",
+    "checkout.payment-request",
+    "gateway.after-charge",
+    "gateway.before-charge",
+    "inventory.after-confirm",
+    "inventory.after-hold",
+    "inventory.critical-section",
+];
+
 /// What travels with a request. Workers start with the [`Default`].
 #[derive(Debug, Clone, Default)]
 pub struct CallContext {
@@ -118,11 +136,19 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
         let charge_strategy: Option<String> = parse_header(&parts.headers, header::CHARGE_STRATEGY)?;
         // The standard requires a new trace in place of an invalid one.
         let traceparent = parse_header(&parts.headers, header::TRACEPARENT).ok().flatten();
+        let fault = RequestFault::from_request_parts(parts, state).await?;
+        if let Some(spec) = fault.spec.as_ref().filter(|spec| !FAULT_POINTS.contains(&spec.point.as_str())) {
+            let (point, known) = (&spec.point, FAULT_POINTS.join(", "));
+            return Err(Problem::invalid(
+                "",
+                format!("the header fault: there is no point {point}; known are {known}"),
+            ));
+        }
         Ok(Self {
             strategy: strategy.as_deref().map(parse_strategy).transpose()?,
             charge_strategy: charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
             payment_key: parse_header(&parts.headers, header::PAYMENT_KEY)?,
-            fault: RequestFault::from_request_parts(parts, state).await?,
+            fault,
             traceparent: traceparent
                 .filter(|text: &String| is_traceparent(text))
                 .or_else(|| Some(new_traceparent())),
@@ -151,7 +177,7 @@ mod tests {
             &[
                 ("lock-strategy", "raft-unfenced"),
                 ("payment-key", "fresh"),
-                ("fault", "billing.x=drop-reply@50"),
+                ("fault", "billing.after-capture=drop-reply@50"),
             ],
             true,
         )

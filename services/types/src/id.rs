@@ -5,6 +5,7 @@
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
+use unicode_normalization::UnicodeNormalization as _;
 
 use crate::Invalid;
 
@@ -49,7 +50,7 @@ macro_rules! id {
             #[schema(value_type = String, min_length = 1, max_length = 64, pattern = "^[a-z0-9-]{1,64}$")]
             $name,
             is_id,
-            concat!(stringify!($name), " is 1 to 64 characters of a-z, 0-9 and -")
+            "an id is 1 to 64 characters of a-z, 0-9 and -"
         );
     };
 }
@@ -90,8 +91,8 @@ text!(
     /// The name of an event.
     #[schema(value_type = String, min_length = 1, max_length = 200)]
     EventName,
-    |text| is_line(text, 200),
-    "a name is 1 to 200 bytes without control characters"
+    |text| is_line(text, 200) && !text.trim().is_empty(),
+    "a name is 1 to 200 bytes without control characters, and not only spaces"
 );
 
 fn is_id(text: &str) -> bool {
@@ -100,6 +101,25 @@ fn is_id(text: &str) -> bool {
 
 fn is_line(text: &str, len_max: usize) -> bool {
     (1..=len_max).contains(&text.len()) && !text.chars().any(char::is_control)
+}
+
+impl Buyer {
+    /// Returns the name without spaces around it and with composed accents (NFC), so that one buyer has one name.
+    ///
+    /// Parsing does not do this: the services must still recognise the names of stored purchases as they were sent.
+    pub fn normalized(&self) -> Result<Self, Invalid> {
+        match self.0.trim() {
+            "" => Err(Invalid::expected("a buyer's name is not only spaces")),
+            name => Self::parse(name.nfc().collect::<String>()),
+        }
+    }
+}
+
+impl EventId {
+    /// Returns an id that no event has.
+    pub fn random() -> Self {
+        Self(uuid::Uuid::now_v7().to_string())
+    }
 }
 
 impl PurchaseId {

@@ -12,7 +12,9 @@ use crate::{
 /// `POST /v1/events`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CreateEvent {
-    /// Chosen by the caller: the same request again is the same event.
+    /// Chosen by the caller: the same request again is the same event. Without it, each request creates an event.
+    #[serde(default = "EventId::random", deserialize_with = "id_or_random")]
+    #[schema(value_type = Option<EventId>)]
     pub id: EventId,
     pub name: EventName,
     /// The number of seats.
@@ -21,7 +23,12 @@ pub struct CreateEvent {
     pub price: Money,
     /// Tickets that one buyer may hold and own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "maxPerBuyer", alias = "MaxPerBuyer", alias = "max-per-buyer", alias = "maxperbuyer")]
     pub max_per_buyer: Option<MaxPerBuyer>,
+}
+
+fn id_or_random<'de, D: serde::Deserializer<'de>>(id: D) -> Result<EventId, D::Error> {
+    Ok(Option::deserialize(id)?.unwrap_or_else(EventId::random))
 }
 
 /// Whether an event has seats.
@@ -76,6 +83,7 @@ pub struct PlaceHold {
     pub items: Cart,
     /// The duration of the hold (default: the service's setting, one minute).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "ttlMs", alias = "TtlMs", alias = "ttl-ms")]
     pub ttl_ms: Option<HoldTtlMs>,
 }
 

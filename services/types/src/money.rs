@@ -16,13 +16,13 @@ use crate::Invalid;
 #[derive(Debug, Clone, Copy, Display, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[display("{}", self.code())]
 #[serde(try_from = "String", into = "String")]
-#[schema(value_type = String, example = "EUR", pattern = "^[A-Z]{3}$")]
+#[schema(value_type = String, example = "EUR", pattern = "^[A-Za-z]{3}$")]
 pub struct Currency(iso_currency::Currency);
 
 impl Currency {
-    /// Accepts the upper-case codes that ISO 4217 lists, such as `EUR`.
+    /// Accepts the codes that ISO 4217 lists, such as `EUR` or `eur`.
     pub fn parse(code: &str) -> Result<Self, Invalid> {
-        iso_currency::Currency::from_code(code)
+        iso_currency::Currency::from_code(&code.trim().to_ascii_uppercase())
             .map(Self)
             .ok_or_else(|| Invalid::expected("a currency is a three-letter code of ISO 4217, such as EUR"))
     }

@@ -48,7 +48,7 @@ macro_rules! names {
         impl FromStr for $name {
             type Err = Invalid;
             fn from_str(text: &str) -> Result<Self, Invalid> {
-                Self::ALL.iter().copied().find(|s| s.name() == text).ok_or_else(|| {
+                Self::ALL.iter().copied().find(|s| s.name().eq_ignore_ascii_case(text.trim())).ok_or_else(|| {
                     let known: Vec<_> = Self::ALL.iter().map(|s| s.name()).collect();
                     Invalid::expected(format!("known names are {}", known.join(", ")))
                 })

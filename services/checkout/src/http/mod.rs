@@ -3,6 +3,7 @@
 pub(crate) mod answer;
 #[cfg(test)]
 mod documented;
+mod order;
 mod purchases;
 
 use utoipa::OpenApi;

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::checkout::{BuyTickets, CheckoutRecords, PurchaseList, PurchaseStatus, PurchaseView};
 use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
@@ -14,7 +15,6 @@ use tracing::Span;
 use super::answer::{self, RETRY_AFTER};
 use crate::domain::Checkout;
 use crate::domain::buy::{Bought, CheckoutError};
-use crate::domain::purchase::Order;
 
 const LIST_LIMIT_MAX: u32 = 100;
 const LIST_LIMIT_DEFAULT: u32 = 20;
@@ -44,9 +44,10 @@ pub(super) async fn buy(
     State(checkout): State<Checkout>,
     context: CallContext,
     key: IdempotencyKey,
-    ApiJson(request): ApiJson<BuyTickets>,
+    ApiJson(body): ApiJson<Box<RawValue>>,
 ) -> Result<Response, Problem> {
-    Ok(match checkout.buy(Order::new(request, &key), context).await? {
+    let order = super::order::read(&checkout, body.get().as_bytes(), &key).await?;
+    Ok(match checkout.buy(order, context).await? {
         Bought::Ended { purchase, replayed } => {
             Span::current().record("purchase.id", purchase.id.as_str());
             answer::stored(*purchase, replayed)

@@ -115,13 +115,14 @@ impl Store {
 
     /// Returns the newest purchases, of one buyer or of all.
     pub async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
-        let sql = match buyer {
-            Some(_) => {
-                "select * from purchase where buyer = $1 order by created_at desc, purchase_id limit $2"
-            }
-            None => "select * from purchase where $1 is null order by created_at desc, purchase_id limit $2",
-        };
-        with_reader!(self.db, c => sqlx::query_as(sql).bind(buyer).bind(i64::from(limit)).fetch_all(c).await)
+        // An id begins with the time, so the primary key has the right order.
+        const OF_ALL: &str = "select * from purchase order by purchase_id desc limit $1";
+        const OF_BUYER: &str = "select * from purchase where buyer in ($2, $3) order by created_at desc, purchase_id desc limit $1";
+        let limit = i64::from(limit);
+        with_reader!(self.db, c => match buyer {
+            Some(buyer) => sqlx::query_as(OF_BUYER).bind(limit).bind(buyer).bind(buyer.normalized().ok()),
+            None => sqlx::query_as(OF_ALL).bind(limit),
+        }.fetch_all(c).await)
     }
 
     /// Returns every purchase whose cart contains the event, the oldest first.

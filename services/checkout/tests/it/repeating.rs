@@ -93,6 +93,15 @@ for_each_engine! {
         assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
     }
 
+    async fn a_purchase_that_was_stored_with_a_space_after_its_name_is_still_found(db: TestDb) {
+        let stored = crate::store::purchase("ann ", "k-1", ticketing_types::Strategy::Atomic);
+        assert!(crate::store::open(&db).await.insert(&stored).await.unwrap());
+        let shop = Shop::open(db, 5).await;
+        shop.rest().await;
+        let again = shop.buy("k-1", &order("ann ", 1)).await;
+        assert_eq!((again.status, again.replayed(), again.id()), (201, true, stored.id.to_string()));
+    }
+
     async fn the_same_key_of_another_buyer_is_another_key(db: TestDb) {
         let shop = Shop::open(db, 5).await;
         let ann = shop.buy("k-1", &order("ann", 1)).await;

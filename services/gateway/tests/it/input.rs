@@ -29,7 +29,7 @@ async fn bad_input_is_refused_and_nothing_is_charged() {
         ),
         (
             "/v1/authorizations",
-            with("amount", json!({"amount_minor": 1, "currency": "eur"})),
+            with("amount", json!({"amount_minor": 1, "currency": "euro"})),
             "/amount/currency",
         ),
         ("/v1/captures", json!({"key": "k"}), "/reference"),

@@ -17,6 +17,7 @@ const LIMIT_DEFAULT: u32 = 100;
 const LIMIT_MAX: u32 = 500;
 
 #[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
 pub(super) struct ListQuery {
     /// At most this many, 1 to 500 (default 100).
     #[param(minimum = 1, maximum = 500)]

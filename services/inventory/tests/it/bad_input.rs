@@ -80,7 +80,8 @@ testkit::for_each_engine! {
             (Method::POST, "/v1/events", JSON, event_with("max_per_buyer", "0"), 400, "invalid-request", Some("/max_per_buyer")),
             (Method::POST, "/v1/events", JSON, event_with("name", "\"\""), 400, "invalid-request", Some("/name")),
             (Method::POST, "/v1/events", JSON, event_with("id", "\"No Good\""), 400, "invalid-request", Some("/id")),
-            (Method::POST, "/v1/events", JSON, event_with("id", "null"), 400, "invalid-request", Some("/id")),
+            (Method::POST, "/v1/events", JSON, event_with("name", "\" \""), 400, "invalid-request", Some("/name")),
+            (Method::POST, "/v1/events", JSON, event_with("id", "7"), 400, "invalid-request", Some("/id")),
             (Method::POST, "/v1/events", JSON, event_with("price", r#"{"amount_minor": -1, "currency": "EUR"}"#), 400, "invalid-request", Some("/price")),
             (Method::POST, "/v1/events", JSON, event_with("price", r#"{"amount_minor": 1, "currency": "XYZ1"}"#), 400, "invalid-request", Some("/price/currency")),
         ]);

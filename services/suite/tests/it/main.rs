@@ -17,6 +17,7 @@
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
 //! | [`bad_input`] | invalid requests |
+//! | [`typed_input`] | requests as people write them |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`lock_token`] | a lock cluster that requires a token |
@@ -48,3 +49,4 @@ mod retry_storm;
 mod support;
 mod three_locks;
 mod traces;
+mod typed_input;

@@ -1,0 +1,58 @@
+//! A request as people write it has the result of the clean form, or is refused with the cause.
+
+use serde_json::{Value, json};
+use ticketing_types::context::FAULT_POINTS;
+
+use crate::support::AllInOne;
+use crate::support::door::send;
+
+fn order(buyer: &str, event: &Value) -> Value {
+    json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok", "note": "is ignored" })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_spellings_are_the_same_event_and_the_same_buyer() {
+    let suite = AllInOne::on_sqlite().await;
+    let door = &suite.door;
+    let event = json!({ "name": "Gala", "capacity": 5, "maxPerBuyer": 1, "price": { "amount_minor": 1, "currency": "eur" } });
+    let event = door.post("/v1/events", &event).await.is(201).body;
+    assert_eq!((&event["price"]["currency"], &event["max_per_buyer"]), (&json!("EUR"), &json!(1)));
+
+    let buy = |key, buyer| door.purchase(key, &order(buyer, &event["id"])).header("lock-strategy", "Raft");
+    let first = send(buy("k", "José").header("fault", "inventory.after-hold=delay=0.01s")).await.is(201).body;
+    for buyer in ["José ", " José\u{a0}", "Jose\u{301}"] {
+        assert_eq!(send(buy("k", buyer)).await.body, first, "{buyer:?}");
+        send(buy("another", buyer)).await.problem(422, "limit-reached");
+    }
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_would_be_misread_is_refused_with_its_cause() {
+    let suite = AllInOne::on_sqlite().await;
+    let (door, event) = (&suite.door, suite.door.event("gala", 5).await);
+    let with = |field: &str, value: &str| {
+        let mut order = order("ana", &json!(event));
+        order[field] = json!(value);
+        door.purchase("k", &order)
+    };
+    for (request, cause) in [
+        (with("strategy", "none"), "Lock-Strategy"),
+        (with("paymentKey", "fresh"), "Payment-Key"),
+        (with("buyer", "   "), "spaces"),
+        (
+            with("buyer", "ana").header("fault", "inventory.critical-secton=delay=1s"),
+            "inventory.critical-section",
+        ),
+    ] {
+        let refusal = send(request).await.problem(400, "invalid-request").body;
+        assert!(refusal["detail"].as_str().unwrap().contains(cause), "{refusal}");
+    }
+    door.assert_untouched(&event).await;
+
+    let faults = door.get("/v1/faults").await.body;
+    let points = faults["points"].as_array().unwrap().iter().map(|point| point["point"].as_str().unwrap());
+    let of_the_shop = points.filter(|point| !point.starts_with("raft.") && !point.starts_with("lock."));
+    assert_eq!(Vec::from_iter(of_the_shop), FAULT_POINTS);
+    suite.stop().await;
+}
