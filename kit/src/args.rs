@@ -35,6 +35,7 @@ pub struct TelemetryArgs {
     #[arg(
         long,
         env = "OTEL_EXPORTER_OTLP_ENDPOINT",
+        hide_env_values = true,
         value_name = "URL",
         default_value = "",
         hide_default_value = true,

@@ -3,7 +3,7 @@
 //! | attack | stopped by |
 //! |---|---|
 //! | DNS rebinding: the host name of the page resolves to this service | `Host` must be `localhost`, an IP address or an allowed name |
-//! | cross-site writes: a browser sends forms to any site | `Origin` must be this service, `Sec-Fetch-Site` must be `same-origin` or `none` |
+//! | cross-site writes: a browser sends forms to any site | `Sec-Fetch-Site` must be `same-origin` or `none`; unless it is `same-origin`, `Origin` must be this service |
 //!
 //! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other than
 //! browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
@@ -47,8 +47,9 @@ impl Hosts {
             )));
         }
         if !method.is_safe() && is_cross_site(headers, &host) {
-            return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request")
-                .detail("a page of another site may not change anything here"));
+            return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request").detail(
+                "a page of another site may not change anything here; a proxy must pass on the Host header",
+            ));
         }
         Ok(())
     }
@@ -57,8 +58,14 @@ impl Hosts {
         let literal = host.trim_start_matches('[').trim_end_matches(']');
         host.eq_ignore_ascii_case("localhost")
             || literal.parse::<IpAddr>().is_ok()
-            || self.allowed_hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(host))
+            || self.allowed_hosts.iter().any(|allowed| host_of(allowed).eq_ignore_ascii_case(host))
     }
+}
+
+/// Returns the name in `shop.example`, `shop.example:8080` or `https://shop.example/`.
+fn host_of(typed: &str) -> &str {
+    let rest = typed.split_once("://").map_or(typed, |(_, rest)| rest);
+    rest.split([':', '/']).next().unwrap_or(rest).trim()
 }
 
 fn is_cross_site(headers: &HeaderMap, host: &Authority) -> bool {
@@ -71,7 +78,10 @@ fn is_cross_site(headers: &HeaderMap, host: &Authority) -> bool {
         .get_all("sec-fetch-site")
         .iter()
         .any(|site| site.as_bytes() != b"same-origin" && site.as_bytes() != b"none");
-    foreign_origin || foreign_site
+    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. The browser knows better, and
+    // no page can set this header.
+    let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+    foreign_site || foreign_origin && !is_same_origin
 }
 
 #[cfg(test)]
@@ -105,6 +115,21 @@ mod tests {
         assert_eq!(status(Method::GET, &[]), 400);
         assert_eq!(status(Method::GET, &[("host", "")]), 400);
         assert_eq!(status(Method::GET, &[("host", "localhost"), ("host", "localhost")]), 400);
+    }
+
+    #[test]
+    fn the_page_can_write_through_a_proxy_that_replaces_the_host() {
+        let from =
+            |site| [("host", "127.0.0.1:8080"), ("origin", "https://shop.example"), ("sec-fetch-site", site)];
+        assert_eq!(status(Method::POST, &from("same-origin")), 200);
+        assert_eq!(status(Method::POST, &from("cross-site")), 403);
+    }
+
+    #[test]
+    fn an_allowed_name_may_be_written_as_an_address() {
+        for typed in [" shop.example", "shop.example:8080", "https://shop.example/"] {
+            assert!(Hosts { allowed_hosts: vec![typed.to_owned()] }.allows("shop.example"), "{typed}");
+        }
     }
 
     #[test]

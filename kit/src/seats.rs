@@ -2,14 +2,20 @@
 //!
 //! Each connection costs a file descriptor and some memory, so a port has a limited number of slots. When all slots are
 //! taken, a new connection replaces **the one that has been idle for the longest time**. A connection with a request in
-//! progress is never replaced; if all have one, the new connection is closed. So clients that connect and send nothing only
+//! progress is never replaced; if all have one, the new connection waits. So clients that connect and send nothing only
 //! displace each other.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
+
+/// A younger connection is not replaced by one that can wait. In a burst, its request has only not been read yet.
+const IDLE_MIN: Duration = Duration::from_secs(2);
+/// How often a connection that waits looks for a slot.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// The slots of one port. Clones share them.
 #[derive(Clone, Debug)]
@@ -20,7 +26,7 @@ struct Room {
     max: usize,
     taken: usize,
     /// Idle connections, the longest idle first.
-    idle: BTreeMap<u64, CancellationToken>,
+    idle: BTreeMap<u64, (CancellationToken, Instant)>,
     next_ticket: u64,
 }
 
@@ -43,9 +49,24 @@ impl Seats {
 
     /// Takes a slot for a new connection. Returns `None` if all connections have requests in progress.
     pub fn take(&self) -> Option<Seat> {
+        self.take_from_idle(Duration::ZERO)
+    }
+
+    /// Waits for a slot that is free, or whose connection has been idle for a while.
+    pub async fn wait(&self) -> Seat {
+        loop {
+            if let Some(seat) = self.take_from_idle(IDLE_MIN) {
+                return seat;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    fn take_from_idle(&self, idle_min: Duration) -> Option<Seat> {
         let mut room = self.room();
         if room.taken >= room.max {
-            let (_, evicted) = room.idle.pop_first()?;
+            let (evicted, _) =
+                room.idle.first_entry().filter(|idle| idle.get().1.elapsed() >= idle_min)?.remove();
             evicted.cancel();
             room.taken -= 1;
         }
@@ -64,7 +85,7 @@ impl Room {
     fn draw(&mut self, lost: CancellationToken) -> u64 {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        self.idle.insert(ticket, lost);
+        self.idle.insert(ticket, (lost, Instant::now()));
         ticket
     }
 }
@@ -128,6 +149,16 @@ mod tests {
             seat.work();
         }
         assert!(seats.take().is_none(), "all connections are busy");
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_can_wait_does_not_replace_one_that_has_just_arrived() {
+        let seats = Seats::new(1);
+        let first = seats.wait().await;
+        let mut second = Box::pin(seats.wait());
+        assert!(futures::poll!(&mut second).is_pending() && !has_lost(&first));
+        let _second = second.await;
+        assert!(has_lost(&first), "it has sent nothing");
     }
 
     #[test]

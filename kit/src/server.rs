@@ -50,8 +50,8 @@ use crate::{
 
 /// How long requests in progress may continue after a shutdown has begun.
 pub const DRAIN: Duration = Duration::from_secs(4);
-/// Connections that wait to be accepted. A thousand buyers may connect at the same time.
-const BACKLOG: u32 = 4096;
+/// Connections that wait to be accepted. The system may allow fewer; further clients try again.
+const BACKLOG: u32 = 16_384;
 /// How long a connection may be idle. Our clients close theirs earlier.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
@@ -146,13 +146,12 @@ async fn run(
         tokio::select! {
             () = shutdown.cancelled() => break,
             accepted = listener.accept() => match accepted {
-                Ok((stream, peer)) => match seats.take() {
-                    Some(seat) => {
-                        let (router, hosts) = (router.clone(), hosts.clone());
-                        connections.spawn(serve_connection(stream, router, hosts, shutdown.clone(), seat));
-                    }
-                    None => tracing::debug!(%peer, "closed a new connection, because all others have requests in progress"),
-                },
+                Ok((stream, _)) => {
+                    // While the port is full, further connections wait in the kernel.
+                    let Some(seat) = shutdown.run_until_cancelled(seats.wait()).await else { break };
+                    let (router, hosts) = (router.clone(), hosts.clone());
+                    connections.spawn(serve_connection(stream, router, hosts, shutdown.clone(), seat));
+                }
                 Err(error) => {
                     // Mostly too many open files. An immediate retry would use a whole processor.
                     tracing::warn!(%error, "cannot accept a connection");

@@ -196,7 +196,9 @@ async fn around(State(service): State<Around>, mut request: Request, next: Next)
         strategy = Empty,
         duration_ms = Empty,
     );
-    traces::receive(&span, service.service, request.headers_mut());
+    // The id of a lock session is a secret, and must not reach the collector.
+    let exported_path = if route.contains("{session_id}") { &route } else { &path };
+    traces::receive(&span, service.service, exported_path, request.headers_mut());
     let fault = RequestFault::default();
     request.extensions_mut().insert(fault.clone());
     request.extensions_mut().insert(service.faults.clone());

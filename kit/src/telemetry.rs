@@ -9,7 +9,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use crate::{LogFormat, TelemetryArgs, traces};
+use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
 
 /// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the lock node
 /// logs that once, so openraft's own messages are left out.
@@ -34,15 +34,28 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
         .and_then(|filter| filter.parse().ok())
         .unwrap_or_else(|| default_filter.parse().expect("the default filters can be read"));
     let registry = tracing_subscriber::registry();
-    let result = match &*args.otlp_endpoint {
-        "" => registry.with(filter).with(logs(args.log_format)).try_init(),
+    let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
+        None => registry.with(filter).with(logs(args.log_format)).try_init(),
         // Each with its own filter: the export needs spans that are not in the logs.
-        collector => {
-            registry.with(logs(args.log_format).with_filter(filter)).with(traces::layer(collector)).try_init()
+        Some(url) => {
+            registry.with(logs(args.log_format).with_filter(filter)).with(traces::layer(url)).try_init()
         }
     };
     if result.is_err() {
         tracing::debug!("logging was started before");
+    }
+}
+
+/// Returns where traces are sent, by the flag and by the variables that OpenTelemetry defines.
+fn traces_url(collector: &str, variable: impl Fn(&str) -> String) -> Option<String> {
+    let exporters = variable("OTEL_TRACES_EXPORTER").to_lowercase();
+    let is_off = variable("OTEL_SDK_DISABLED").trim().eq_ignore_ascii_case("true")
+        || !exporters.split(',').any(|exporter| matches!(exporter.trim(), "" | "otlp"));
+    match (variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").trim(), collector.trim()) {
+        _ if is_off => None,
+        ("", "") => None,
+        ("", collector) => Some(with_scheme("http", collector.trim_end_matches('/')) + "/v1/traces"),
+        (whole_url, _) => Some(with_scheme("http", whole_url)),
     }
 }
 
@@ -61,6 +74,23 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_variables_of_opentelemetry_decide_where_traces_go() {
+        for (name, value, url) in [
+            ("OTEL_TRACES_EXPORTER", "otlp", Some("http://localhost:4318/v1/traces")),
+            ("OTEL_TRACES_EXPORTER", "none", None),
+            ("OTEL_SDK_DISABLED", "TRUE", None),
+            (
+                "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+                "http://localhost:1/spans",
+                Some("http://localhost:1/spans"),
+            ),
+        ] {
+            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
+            assert_eq!(traces_url("localhost:4318/", variable).as_deref(), url, "{name}={value}");
+        }
+    }
 
     #[test]
     fn the_filters_can_be_read() {

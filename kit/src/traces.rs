@@ -15,14 +15,16 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::http::{HeaderMap, HeaderValue};
 use opentelemetry::propagation::TextMapPropagator as _;
-use opentelemetry::trace::{Link, SpanKind, TraceContextExt as _, TraceId, TraceState, TracerProvider as _};
+use opentelemetry::trace::{
+    Link, SpanKind, Status, TraceContextExt as _, TraceId, TraceState, TracerProvider as _,
+};
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_otlp::{Protocol, WithExportConfig as _, WithHttpConfig as _};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{
-    SamplingDecision, SamplingResult, SdkTracerProvider, ShouldSample, SpanData, SpanExporter,
+    Config, SamplingDecision, SamplingResult, SdkTracerProvider, ShouldSample, SpanData, SpanExporter,
 };
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -30,6 +32,7 @@ use tracing::{Span, Subscriber};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
+use crate::input::without_password;
 use crate::service::TRACEPARENT;
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a request, which
@@ -44,17 +47,19 @@ const SERVICE_NAME: &str = "service.name";
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 
 /// Starts the exporter in the current runtime.
-pub(crate) fn layer<S>(collector: &str) -> impl Layer<S> + use<S>
+pub(crate) fn layer<S>(url: String) -> impl Layer<S> + use<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let exporter = Exporter {
-        url: format!("{}/v1/traces", collector.trim_end_matches('/')),
+        url,
         http: crate::http_client(),
         runtime: Handle::current(),
         is_failing: AtomicBool::new(false),
     };
-    let provider = SdkTracerProvider::builder().with_sampler(Sampler).with_batch_exporter(exporter).build();
+    // The default configuration has read OTEL_TRACES_SAMPLER and its argument.
+    let sampler = Sampler(Config::default().sampler);
+    let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
     let tracer = PROVIDER.get_or_init(|| provider).tracer("service-kit");
     tracing_opentelemetry::layer()
         .with_tracer(tracer)
@@ -97,8 +102,9 @@ pub fn traceparent() -> Option<String> {
 }
 
 /// Does what [`join`] does for a request. Everything that the request causes then has `span` as its parent.
-pub(crate) fn receive(span: &Span, service: &'static str, headers: &mut HeaderMap) {
+pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &mut HeaderMap) {
     if PROVIDER.get().is_some() {
+        span.set_attribute("url.path", path.to_owned());
         join(span, service, headers.get(TRACEPARENT).and_then(|value| value.to_str().ok()));
         span.in_scope(|| send(headers));
     }
@@ -116,29 +122,30 @@ struct Service(&'static str);
 
 /// Decides which spans are exported, and adds the name of their service.
 #[derive(Debug, Clone)]
-struct Sampler;
+struct Sampler(Box<dyn ShouldSample>);
 
 impl ShouldSample for Sampler {
     fn should_sample(
         &self,
         context: Option<&Context>,
-        _: TraceId,
-        _: &str,
-        _: &SpanKind,
+        trace_id: TraceId,
+        name: &str,
+        kind: &SpanKind,
         attributes: &[KeyValue],
-        _: &[Link],
+        links: &[Link],
     ) -> SamplingResult {
         let caller = context.map(|context| context.span().span_context().clone());
-        let is_exported = match caller.filter(|caller| caller.is_valid()) {
-            Some(caller) => caller.is_sampled(),
+        let is_of_interest = match caller.filter(|caller| caller.is_valid()) {
+            Some(_) => true,
             // A trace begins with a request that writes. Health checks and open pages would hide the purchases.
             None => attributes.iter().any(|field| {
                 field.key.as_str() == "http.method" && !matches!(&*field.value.as_str(), "GET" | "HEAD")
             }),
         };
+        let configured = self.0.should_sample(context, trace_id, name, kind, attributes, links);
         let service = context.and_then(|context| context.get::<Service>());
         SamplingResult {
-            decision: if is_exported { SamplingDecision::RecordAndSample } else { SamplingDecision::Drop },
+            decision: if is_of_interest { configured.decision } else { SamplingDecision::Drop },
             attributes: service.map(|service| KeyValue::new(SERVICE_NAME, service.0)).into_iter().collect(),
             trace_state: TraceState::default(),
         }
@@ -178,9 +185,9 @@ impl SpanExporter for Exporter {
             };
             let service = field(SERVICE_NAME).unwrap_or_default();
             if let (Some(method), Some(route)) = (field("http.method"), field("http.route")) {
-                (span.name, span.span_kind) = (format!("{method} {route}").into(), SpanKind::Server);
-            }
-            if let Some(step) = field("step") {
+                let status = field("http.status").and_then(|status| status.parse().ok());
+                describe_request(&mut span, method, &route, status);
+            } else if let Some(step) = field("step") {
                 span.name = step.into();
             }
             services.entry(service).or_default().push(span);
@@ -201,8 +208,24 @@ impl SpanExporter for Exporter {
         if let Err(error) = exported
             && !was_failing
         {
-            tracing::warn!(url = self.url, %error, "cannot export traces; spans are lost until the collector answers");
+            tracing::warn!(
+                url = without_password(&self.url),
+                error = without_password(&error.to_string()),
+                "cannot export traces; spans are lost until the collector answers"
+            );
         }
         Ok(())
+    }
+}
+
+/// Adds what OpenTelemetry's semantic conventions define for the span of an HTTP server.
+fn describe_request(span: &mut SpanData, method: String, route: &str, status: Option<i64>) {
+    (span.name, span.span_kind) = (format!("{method} {route}").into(), SpanKind::Server);
+    span.attributes
+        .extend([KeyValue::new("http.request.method", method), KeyValue::new("url.scheme", "http")]);
+    span.attributes.extend(status.map(|status| KeyValue::new("http.response.status_code", status)));
+    if let Some(status @ 500..) = status {
+        span.status = Status::error("");
+        span.attributes.push(KeyValue::new("error.type", status.to_string()));
     }
 }

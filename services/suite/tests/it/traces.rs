@@ -23,6 +23,8 @@ struct Span {
     parent: String,
     name: String,
     has_token: bool,
+    /// The HTTP status, if the span is marked as an error.
+    error: Option<String>,
 }
 
 /// The spans that a collector has received, by id.
@@ -40,7 +42,8 @@ async fn collect(spans: Spans) -> String {
                 let text = |name: &str| span[name].as_str().unwrap_or_default().to_owned();
                 let (trace, parent, name) = (text("traceId"), text("parentSpanId"), text("name"));
                 let has_token = field(span, "fencing_token").is_some();
-                let received = Span { service: service.clone(), trace, parent, name, has_token };
+                let error = field(span, "http.response.status_code").filter(|_| span["status"]["code"] == 2);
+                let received = Span { service: service.clone(), trace, parent, name, has_token, error };
                 spans.insert(text("spanId"), received);
             }
         }
@@ -108,4 +111,27 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let services: BTreeSet<_> = of_purchase.map(|span| span.service.as_str()).collect();
     let expected = ["billing", "boxoffice", "checkout", "gateway", "inventory", "lock-node"];
     assert_eq!(Vec::from_iter(services), expected);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
+    for (sampler, errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {
+        let (spans, dir, ports) = (Spans::default(), tempfile::tempdir().unwrap(), free_ports());
+        let mut command = command(dir.path(), &ports);
+        command.env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collect(spans.clone()).await + "/v1/traces");
+        command.env("OTEL_TRACES_SAMPLER", sampler);
+        let mut program = Program::spawn("last-ticket", command).unwrap();
+        program.ready(READY_WITHIN).await;
+        let order = serde_json::json!({ "buyer": "ana", "items": [{ "event_id": "e", "quantity": 1 }], "card": "card_ok" });
+        let purchase =
+            Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
+        crate::support::door::send(purchase).await.is(503);
+        assert!(program.terminate(Duration::from_secs(10)).await.success());
+        let spans = spans.lock().unwrap();
+        assert_eq!(
+            Vec::from_iter(spans.values().filter_map(|span| span.error.as_deref())),
+            errors,
+            "{sampler}"
+        );
+    }
 }
