@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use rand::RngExt as _;
-use service_kit::input::without_password;
+use service_kit::input::{with_scheme, without_password};
 use sqlx::migrate::Migrator;
 use tokio::time::{sleep, timeout};
 
@@ -69,6 +69,7 @@ impl Db {
     ///
     /// `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
+        let url = &with_scheme_if_server(url.trim());
         let scheme = url.split(':').next().unwrap_or_default();
         let inner = match scheme {
             "sqlite" => Inner::Sqlite(Arc::new(
@@ -197,5 +198,16 @@ impl Db {
     #[doc(hidden)]
     pub fn __inner(&self) -> &Inner {
         &self.inner
+    }
+}
+
+/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may be paths.
+fn with_scheme_if_server(url: &str) -> String {
+    let server = url.split('/').next().unwrap_or_default();
+    let has_port = server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    if !url.starts_with("sqlite:") && (has_port || server.contains('@')) {
+        with_scheme("postgres", url)
+    } else {
+        url.to_owned()
     }
 }

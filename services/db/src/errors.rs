@@ -9,6 +9,8 @@ use std::{io, time::Duration};
 
 use service_kit::Problem;
 
+const UNTRANSLATABLE_CHARACTER: &str = "22P05";
+
 /// A unique index or primary key. PostgreSQL names it in errors, SQLite names its columns.
 ///
 /// ```
@@ -119,6 +121,13 @@ pub fn problem(error: &sqlx::Error) -> Problem {
     } else if is_retryable(error) {
         tracing::warn!(%error, "the database is busy");
         Problem::busy("database-busy", retry_after).detail("the database is busy; nothing was done")
+    } else if error.as_database_error().and_then(|error| error.code()).as_deref()
+        == Some(UNTRANSLATABLE_CHARACTER)
+    {
+        Problem::invalid(
+            "",
+            "the database cannot store a character of this request, because its encoding is not UTF8",
+        )
     } else {
         tracing::error!(%error, "the database failed");
         Problem::internal()

@@ -60,6 +60,7 @@ pub use batch::Batch;
 pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine, Migrations};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};
+pub use pool::__in_time as in_time;
 pub use postgres::per_service_url;
 pub use tx::{Ended, Tx};
 

@@ -167,7 +167,6 @@ impl<C: Runs> Drop for Work<C> {
 }
 
 /// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no error ever comes.
-#[doc(hidden)]
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
     timeout(WAIT_MAX, work).await.unwrap_or(Err(sqlx::Error::PoolTimedOut))
 }

@@ -1,7 +1,7 @@
 //! PostgreSQL: a database for each service on one server.
 //!
-//! There are eight connections for writes; on two cores more of them only queue inside the database. Four more are for reads,
-//! because a burst of writers that wait for one row would otherwise delay every read.
+//! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait for one row would
+//! otherwise delay every read. So a shop needs 42, and a load test fits beside it into PostgreSQL's default of 100.
 //!
 //! `lock_timeout` limits the wait for a row. `idle_in_transaction_session_timeout` is shorter than the session of a lock (5 s):
 //! a process that is paused between a write and its commit must lose that transaction before another one gets its lock.
@@ -18,9 +18,9 @@ use sqlx::{
 use crate::pool::Pool;
 
 /// Connections for writes.
-const WRITERS_MAX: u32 = 8;
+const WRITERS_MAX: u32 = 4;
 /// Connections for reads and health.
-const READERS_MAX: u32 = 4;
+const READERS_MAX: u32 = 2;
 
 /// The two pools of one database.
 #[derive(Debug)]
@@ -67,7 +67,21 @@ impl PostgresDb {
 /// Creates the database if it is missing, through the database `postgres`.
 async fn create_if_missing(options: &PgConnectOptions) -> anyhow::Result<()> {
     match options.connect().await {
-        Ok(connection) => return Ok(connection.close().await?),
+        Ok(mut connection) => {
+            if !stores_any_text(&mut connection).await? {
+                tracing::warn!(
+                    database = options.get_database(),
+                    "the encoding of this database is not UTF8: it refuses some names"
+                );
+            }
+            return Ok(connection.close().await?);
+        }
+        Err(error) if error.to_string().contains("unsupported startup parameter") => {
+            return Err(error).context(
+                "a connection pooler such as PgBouncer does not pass on the timeouts that the shop needs; \
+                 use the port of PostgreSQL itself",
+            );
+        }
         Err(error) if code_of(&error).as_deref() == Some(INVALID_CATALOG_NAME) => {}
         Err(error) => return Err(error).context("cannot connect"),
     }
@@ -76,9 +90,12 @@ async fn create_if_missing(options: &PgConnectOptions) -> anyhow::Result<()> {
         format!("the database {name} is missing, and cannot be created without the database postgres")
     })?;
     let quoted = name.replace('"', "\"\"");
-    let created = sqlx::query(sqlx::AssertSqlSafe(format!("create database \"{quoted}\"")).into_sql_str())
-        .execute(&mut admin)
-        .await;
+    let encoding =
+        if stores_any_text(&mut admin).await? { "" } else { "encoding 'UTF8' locale 'C' template template0" };
+    let created =
+        sqlx::query(sqlx::AssertSqlSafe(format!("create database \"{quoted}\" {encoding}")).into_sql_str())
+            .execute(&mut admin)
+            .await;
     admin.close().await?;
     match created {
         Ok(_) => Ok(()),
@@ -86,10 +103,21 @@ async fn create_if_missing(options: &PgConnectOptions) -> anyhow::Result<()> {
         Err(error) if matches!(code_of(&error).as_deref(), Some(DUPLICATE_DATABASE | UNIQUE_VIOLATION)) => {
             Ok(())
         }
+        Err(error) if code_of(&error).as_deref() == Some(INSUFFICIENT_PRIVILEGE) => Err(error).with_context(|| {
+            let role = options.get_username();
+            format!("the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create database \"{quoted}\" owner \"{role}\"`")
+        }),
         Err(error) => Err(error).with_context(|| format!("cannot create the database {name}")),
     }
 }
 
+async fn stores_any_text(connection: &mut PgConnection) -> sqlx::Result<bool> {
+    sqlx::query_scalar("select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII')")
+        .fetch_one(connection)
+        .await
+}
+
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const INVALID_CATALOG_NAME: &str = "3D000";
 const DUPLICATE_DATABASE: &str = "42P04";
 const UNIQUE_VIOLATION: &str = "23505";

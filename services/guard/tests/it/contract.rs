@@ -226,3 +226,18 @@ async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(world
     drop(next);
     drop(world.enter(&one, &["a"], LONG).await.expect("free"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn more_waiters_than_connections_wait_for_a_row_as_long_as_they_are_configured_to() {
+    let Some(world) = World::start(Strategy::Row).await else { return };
+    let [one, two] = world.instances(TTL_LONG).await;
+    let mut held = world.enter(&one, &["a"], LONG).await.expect("free");
+    let mut tx = held.transaction().await.expect("a lock").expect("its transaction");
+    // Longer than a caller waits for a connection.
+    let holder =
+        async move { with_tx!(tx, c => sqlx::query("select pg_sleep(11)").execute(c).await.map(drop)) };
+    let waiters = (0..10).map(async |_| world.enter(&two, &["a"], LONG).await.map(drop));
+    let (slept, entered) = tokio::join!(holder, futures::future::join_all(waiters));
+    slept.expect("the holder keeps its lock");
+    assert_eq!(entered, vec![Ok(()); 10]);
+}

@@ -26,6 +26,15 @@ macro_rules! select_event {
     };
 }
 
+/// The holds of the event `$1`, each with its seats and tickets of this event.
+pub(super) const HOLDS: &str = "select h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token,
+            cast(sum(i.quantity) as bigint) as quantity,
+            (select count(*) from ticket t where t.hold_id = h.hold_id and t.event_id = $1) as tickets
+       from hold_item i join hold h on h.hold_id = i.hold_id
+      where i.event_id = $1
+      group by h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.created_at
+      order by h.created_at, h.hold_id";
+
 impl Store {
     /// Inserts an event; `false` if its id is used.
     pub(crate) async fn insert_event(&self, event: &CreateEvent, now: DateTime<Utc>) -> sqlx::Result<bool> {
@@ -64,13 +73,6 @@ impl Store {
     /// Returns everything that is stored about an event. The parts are read one after the other, so they fit together only
     /// while nothing is sold.
     pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
-        const HOLDS: &str = "select h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token,
-                    cast(sum(i.quantity) as bigint) as quantity,
-                    (select count(*) from ticket t where t.hold_id = h.hold_id and t.event_id = $1) as tickets
-               from hold_item i join hold h on h.hold_id = i.hold_id
-              where i.event_id = $1
-              group by h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.created_at
-              order by h.created_at, h.hold_id";
         const ACCEPTED: &str =
             "select fencing_token from accepted_token where event_id = $1 order by version";
         const REFUSED: &str = "select refused from refused_token where event_id = $1";

@@ -7,7 +7,7 @@
 //! (decision 0013).
 
 use guard::WriteRule;
-use service_db::{ConditionalWrite, NewRow, Tx, UniqueIndex, with_reader, with_tx, with_writer};
+use service_db::{ConditionalWrite, NewRow, Tx, UniqueIndex, in_time, with_reader, with_tx, with_writer};
 use ticketing_types::inventory::HoldView;
 use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
 
@@ -40,7 +40,7 @@ const CONDITIONAL: &str = "
 
 /// Reads the event `$1` for the buyer `$2`, whose hold `$3` wants `$4` seats. One statement, so that all of it is of the same
 /// moment. `cross join` lets SQLite begin with the few holds that matter, and not with all that was ever sold.
-const READ: &str = "
+pub(super) const READ: &str = "
     select e.amount_minor, e.currency, e.max_per_buyer, e.available, e.version, e.fencing_token,
         case when e.max_per_buyer is null then 0 else (
             select cast(coalesce(sum(i.quantity), 0) as bigint) from hold h cross join hold_item i
@@ -83,7 +83,8 @@ impl Store {
         let quantity = i64::from(quantity);
         match tx {
             Some(tx) => with_tx!(tx, c => {
-                sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
+                let read = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
+                in_time(read.fetch_optional(c)).await
             }),
             None => with_reader!(self.db, c => {
                 sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
@@ -121,7 +122,7 @@ impl Store {
             Ok(tx.commit(HoldWrite::Written))
         };
         match (locked, cart) {
-            (Some(tx), _) => write(tx).await?.finish().await,
+            (Some(tx), _) => in_time(write(tx)).await?.finish().await,
             // One statement, and nothing after it that could need a rollback.
             (None, [event]) if limit_to_check(rule, event).is_none() => self.db.write_one(write).await,
             _ => self.db.write(write).await,

@@ -155,3 +155,16 @@ testkit::for_each_engine! {
         fixture.store.db.close().await;
     }
 }
+
+#[tokio::test]
+async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
+    let db = testkit::sqlite();
+    let store = Store::connect(db.url()).await.expect("a store");
+    for (statement, table) in [(super::section::READ, " i "), (super::events::HOLDS, " t ")] {
+        let explain = sqlx::AssertSqlSafe(format!("explain query plan {statement}"));
+        let plan: Vec<(i64, i64, i64, String)> =
+            with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");
+        let lookups: Vec<_> = plan.iter().map(|step| &step.3).filter(|step| step.contains(table)).collect();
+        assert!(!lookups.is_empty() && lookups.iter().all(|step| step.contains("hold_id=?")), "{plan:?}");
+    }
+}
