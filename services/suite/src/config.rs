@@ -97,7 +97,7 @@ pub struct SuiteConfig {
 
     /// PostgreSQL server (postgres://USER@HOST:PORT). Each service creates its own database there [default: SQLite files
     /// in the data folder]
-    #[arg(long, env = "DATABASE_URL")]
+    #[arg(long, env = "DATABASE_URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
     /// Strategy for requests without a `Lock-Strategy` header

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 mod groups;
+mod servers;
 mod support;
 mod together;
 mod transactions;

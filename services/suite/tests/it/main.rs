@@ -20,6 +20,7 @@
 //! | [`typed_input`] | requests as people write them |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
 //! | [`keys`] | the `Idempotency-Key` |
+//! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
 //! | [`labs`] | the labs of the workshop |
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
@@ -46,6 +47,7 @@ mod processes;
 mod public_port;
 mod releases;
 mod retry_storm;
+mod secured;
 mod support;
 mod three_locks;
 mod traces;

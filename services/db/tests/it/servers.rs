@@ -1,0 +1,86 @@
+//! PostgreSQL as people run it: with TLS, with few rights, with another encoding, behind a pooler.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::time::Duration;
+
+use service_db::{Db, with_reader};
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
+use testkit::{Program, TestDb, eventually, free_ports};
+
+use crate::support::{MIGRATIONS, New, connect};
+
+const SOON: Duration = Duration::from_secs(30);
+
+/// Runs statements as the administrator. `{db}` is the name of the test's database.
+async fn administer(db: &TestDb, statements: &[&str]) {
+    let (server, name) = db.url().rsplit_once('/').unwrap();
+    let mut admin = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
+    for statement in statements {
+        sqlx::raw_sql(AssertSqlSafe(statement.replace("{db}", name)))
+            .execute(&mut admin)
+            .await
+            .expect(statement);
+    }
+}
+
+async fn refusal(url: &str) -> String {
+    format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("it cannot be opened"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_url_can_require_tls() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    // The server makes its certificate itself, so that the files belong to its user.
+    let certificate = "copy (select where false) to program \
+        'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout server.key -out server.crt'";
+    administer(&db, &[certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
+    let url = format!("{}?sslmode=require", db.url());
+    let db =
+        eventually(SOON, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok()).await;
+    const HAS_TLS: &str = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
+    let has_tls: bool = with_reader!(db, c => sqlx::query_scalar(HAS_TLS).fetch_one(c).await).unwrap();
+    assert!(has_tls);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    administer(&db, &["create role modest login"]).await;
+    let url = db.url().replace("postgres://postgres@", "modest:secret@");
+    let refusal = refusal(&url).await;
+    assert!(refusal.contains("CREATEDB") && !refusal.contains("secret"), "{refusal}");
+    administer(&db, &[refusal.split('`').nth(1).unwrap()]).await;
+    New::of("ana", 1).insert(&connect(&url).await).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_in_latin1_says_why_it_refuses_a_name() {
+    let Some(db) = testkit::postgres().await else { return };
+    administer(&db, &["create database {db} encoding 'LATIN1' locale 'C' template template0"]).await;
+    let db = connect(db.url()).await;
+    New::of("José", 1).insert(&db).await.unwrap();
+    let problem = service_db::problem(&New::of("美咲", 2).insert(&db).await.unwrap_err());
+    assert!(problem.status == 400 && problem.to_string().contains("encoding"), "{problem}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pgbouncer_is_named_as_the_cause() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(1)[0]);
+    let (settings, is_root) = (dir.path().join("pgbouncer.ini"), dir.path().metadata().unwrap().uid() == 0);
+    // It refuses the client before it needs a server.
+    let text = format!(
+        "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n"
+    );
+    std::fs::write(&settings, text).unwrap();
+    let mut command = tokio::process::Command::new("/usr/sbin/pgbouncer");
+    command.args(is_root.then_some("--user=nobody")).arg(settings);
+    let Ok(_pooler) = Program::spawn("pgbouncer", command) else {
+        assert!(std::env::var_os("CI").is_none(), "this test needs pgbouncer");
+        return eprintln!("SKIPPED: this test needs pgbouncer; apt-get install pgbouncer");
+    };
+    let url = format!("postgres://me@127.0.0.1:{port}/shop");
+    eventually(SOON, "a refusal that names it", async || {
+        refusal(&url).await.contains("PgBouncer").then_some(())
+    })
+    .await;
+}

@@ -1,0 +1,68 @@
+//! The program among servers that are secured.
+
+use serde_json::json;
+use testkit::{LockServer, Program};
+use tokio::process::Command;
+
+use crate::support::door::send;
+use crate::support::program::{READY_WITHIN, command};
+use crate::support::{Door, free_ports};
+
+/// Starts the shop with these variables, and buys a ticket.
+async fn sells_with(strategy: &str, variables: &[(&str, &str)]) {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut command = command(dir.path(), &ports);
+    command.envs(variables.iter().copied());
+    let mut program = Program::spawn("last-ticket", command).unwrap();
+    program.ready(READY_WITHIN).await;
+    let door = Door::at(&ports);
+    let order = json!({ "buyer": "ana", "items": [{ "event_id": door.event("e", 1).await, "quantity": 1 }], "card": "card_ok" });
+    send(door.purchase("k", &order).header("lock-strategy", strategy)).await.is(201);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consul_gets_the_token_of_its_variable() {
+    let token = LockServer::CONSUL_TOKEN;
+    let rules = format!(
+        r#"-hcl primary_datacenter="dc1" -hcl acl{{enabled=true,default_policy="deny",tokens={{master="{token}"}}}}"#
+    );
+    let Some(consul) = LockServer::start_with("consul", &rules).await else { return };
+    sells_with("consul", &[("CONSUL_URL", &consul.url()), ("CONSUL_HTTP_TOKEN", token)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn redis_is_reached_over_tls() {
+    let (dir, port) = (tempfile::tempdir().unwrap(), testkit::free_ports(1)[0]);
+    let [key, certificate] = ["key", "certificate"].map(|name| dir.path().join(name).display().to_string());
+    let flags =
+        format!("--tls-port {port} --tls-key-file {key} --tls-cert-file {certificate} --tls-auth-clients no");
+    let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=redis -addext subjectAltName=IP:127.0.0.1 \
+        -addext basicConstraints=critical,CA:FALSE -keyout key -out certificate";
+    let made = Command::new("openssl").args(request.split(' ')).current_dir(dir.path()).output().await;
+    let Some(_redis) = LockServer::start_with("redis", &flags).await else { return };
+    assert!(made.expect("this test needs openssl").status.success());
+    sells_with(
+        "redis",
+        &[("REDIS_URL", &format!("rediss://127.0.0.1:{port}")), ("SSL_CERT_FILE", &certificate)],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn neither_help_nor_an_error_shows_the_password_of_a_url() {
+    let dir = tempfile::tempdir().unwrap();
+    for (variable, scheme) in
+        [("DATABASE_URL", "postgres"), ("REDIS_URL", "redis"), ("ETCD_URLS", "http"), ("CONSUL_URL", "http")]
+    {
+        for args in [&["--help"][..], &["inventory", "--help"], &["inventory", "--listen", "127.0.0.1:0"]] {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+            command
+                .args(args)
+                .env(variable, format!("{scheme}://me:hunter2@127.0.0.1:no-port"))
+                .current_dir(dir.path());
+            let output = command.output().await.unwrap();
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(!text.is_empty() && !text.contains("hunter2"), "{variable}, {args:?}: {text}");
+        }
+    }
+}
