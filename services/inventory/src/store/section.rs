@@ -7,7 +7,7 @@
 //! (decision 0013).
 
 use guard::WriteRule;
-use service_db::{ConditionalWrite, NewRow, Tx, UniqueIndex, in_time, with_reader, with_tx, with_writer};
+use service_db::{ConditionalWrite, NewRow, Tx, in_time, with_reader, with_tx, with_writer};
 use ticketing_types::inventory::HoldView;
 use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
 
@@ -67,9 +67,6 @@ pub(crate) enum HoldWrite {
     Lost,
 }
 
-/// Two requests used one id at the same moment; the second one is refused.
-const ONE_HOLD_PER_ID: UniqueIndex = UniqueIndex { name: "hold_pkey", columns: "hold.hold_id" };
-
 impl Store {
     /// The section's read of an event. In a transaction that has locked the event, the read comes after the lock.
     pub(crate) async fn read_stock(
@@ -114,7 +111,8 @@ impl Store {
                     Ok(true) if self.exceeds_limit(rule, request, event, &mut tx).await? => HoldWrite::Lost,
                     Ok(true) => continue,
                     Ok(false) => why_refused(rule, event.id, &mut tx).await?,
-                    Err(error) if ONE_HOLD_PER_ID.violated_by(&error) => HoldWrite::HoldExists,
+                    // Two requests used one id at the same moment.
+                    Err(sqlx::Error::Database(error)) if error.is_unique_violation() => HoldWrite::HoldExists,
                     Err(error) => return Err(error),
                 };
                 return Ok(tx.rollback(refusal));
