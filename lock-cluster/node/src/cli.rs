@@ -1,4 +1,4 @@
-//! The flags of the `lock-node` program.
+//! The flags of a node: in the `lock-node` program, and in a program that hosts a member beside its own work.
 //!
 //! A member listens at the addresses in its `--member` entry unless other flags say otherwise, so the same list works on
 //! every node. Secrets come from a file or the environment: every user of the machine can read arguments.
@@ -17,17 +17,42 @@ const PEER_SECRET: &str = "LOCK_NODE_PEER_SECRET";
 const ADMIN_TOKEN: &str = "LOCK_NODE_ADMIN_TOKEN";
 const CLIENT_TOKEN: &str = "LOCK_NODE_CLIENT_TOKEN";
 
+const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were replaced by --peer-secret-file, which encrypts \
+    the connections between members (see docs/upgrading.md)";
+
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
     /// The id of this node
     #[arg(long, env = "LOCK_NODE_ID")]
-    id: u64,
+    pub id: u64,
 
     /// The names by which clients call this node
     #[command(flatten)]
     hosts: Hosts,
 
+    #[command(flatten)]
+    member: MemberArgs,
+
+    /// Allow faults to be injected (/v1/faults); never in production
+    #[arg(long, env = "ENABLE_FAULTS", value_parser = clap::builder::FalseyValueParser::new())]
+    pub enable_faults: bool,
+}
+
+/// The flags of a program that can host a member.
+#[derive(Clone, Debug, Args)]
+pub struct EmbeddedNodeArgs {
+    /// Host the member of the lock cluster with this id in this process [default: none]
+    #[arg(long, env = "EMBED_LOCK_NODE", value_name = "ID", requires = "members")]
+    pub embed_lock_node: Option<u64>,
+
+    #[command(flatten)]
+    member: MemberArgs,
+}
+
+/// The flags that both have.
+#[derive(Clone, Debug, Args)]
+struct MemberArgs {
     /// Address for clients (host:port) [default: that of this node's --member, or 127.0.0.1:8501]
     #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
     client_addr: Option<String>,
@@ -67,9 +92,20 @@ pub struct NodeArgs {
     #[arg(long, env = "LOCK_NODE_CLIENT_TOKEN_FILE", value_name = "FILE")]
     client_token_file: Option<PathBuf>,
 
-    /// Allow faults to be injected (/v1/faults); never in production
-    #[arg(long, env = "ENABLE_FAULTS", value_parser = clap::builder::FalseyValueParser::new())]
-    enable_faults: bool,
+    /// Has no effect: --bootstrap always waits for all members
+    #[arg(long = "bootstrap-all", env = "LOCK_NODE_BOOTSTRAP_ALL", value_parser = clap::builder::FalseyValueParser::new())]
+    _bootstrap_all: bool,
+
+    /// Removed. It is refused, so that an operator does not believe that certificates are checked
+    #[arg(
+        long = "peer-tls-cert",
+        aliases = ["peer-tls-key", "peer-tls-ca"],
+        env = "LOCK_NODE_PEER_TLS_CERT",
+        value_name = "FILE",
+        value_parser = |_: &str| Err::<String, _>(NO_PEER_TLS),
+        hide = true
+    )]
+    _peer_tls: Option<String>,
 }
 
 impl NodeArgs {
@@ -78,7 +114,22 @@ impl NodeArgs {
     /// # Errors
     /// A secret cannot be read, an address cannot be resolved, or the configuration is not valid.
     pub fn into_config(self) -> anyhow::Result<NodeConfig> {
-        let id = self.id;
+        Ok(NodeConfig { hosts: self.hosts, ..self.member.into_config(self.id, self.enable_faults)? })
+    }
+}
+
+impl EmbeddedNodeArgs {
+    /// Does the same as [`NodeArgs::into_config`]. Returns `None` if the program hosts no member.
+    ///
+    /// # Errors
+    /// A secret cannot be read, an address cannot be resolved, or the configuration is not valid.
+    pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
+        self.embed_lock_node.map(|id| self.member.into_config(id, enable_faults)).transpose()
+    }
+}
+
+impl MemberArgs {
+    fn into_config(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeConfig> {
         let own = self.members.iter().find(|member| member.id == id);
         let client_addr = self.client_addr.clone().or_else(|| own.map(|own| own.client_addr.clone()));
         let peer_addr = self.peer_addr.clone().or_else(|| own.map(|own| own.peer_addr.clone()));
@@ -88,7 +139,7 @@ impl NodeArgs {
         let config = NodeConfig {
             id,
             client_addr: resolve(&client_addr)?,
-            hosts: self.hosts,
+            hosts: Hosts::default(),
             peer_addr: resolve(&peer_addr)?,
             members: if self.members.is_empty() { alone() } else { self.members },
             data_dir: self.data_dir.unwrap_or_else(|| PathBuf::from(format!("data/lock-node-{id}"))),
@@ -96,7 +147,7 @@ impl NodeArgs {
             peer_secret: Secret::read(self.peer_secret_file.as_deref(), PEER_SECRET)?,
             admin_token: Secret::read(self.admin_token_file.as_deref(), ADMIN_TOKEN)?,
             client_token: Secret::read(self.client_token_file.as_deref(), CLIENT_TOKEN)?,
-            enable_faults: self.enable_faults,
+            enable_faults,
         };
         config.validate()?;
         Ok(config)

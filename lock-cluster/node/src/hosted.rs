@@ -1,9 +1,11 @@
 //! A member in another program: it starts before the program's own work, and stops after it.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
+use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::raft::SNAPSHOT_EVERY;
 use crate::{Node, NodeConfig};
 
 /// A member that this process hosts beside its own work.
@@ -13,7 +15,7 @@ use crate::{Node, NodeConfig};
 #[derive(Debug)]
 pub struct HostedNode {
     stop: CancellationToken,
-    hosting: JoinHandle<()>,
+    hosting: JoinHandle<anyhow::Result<()>>,
 }
 
 impl HostedNode {
@@ -23,26 +25,55 @@ impl HostedNode {
     /// # Errors
     /// The member did not start.
     pub async fn start(config: NodeConfig, shutdown: &CancellationToken) -> anyhow::Result<Self> {
-        let node = Node::start(config).await.context("the lock node in this process did not start")?;
+        Self::watch(Node::start(config), shutdown).await
+    }
+
+    /// Starts a member that names its host, for example `inventory-1`, in `GET /v1/cluster`.
+    ///
+    /// # Errors
+    /// The member did not start.
+    pub async fn start_in(
+        host: &str,
+        config: NodeConfig,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        Self::watch(Node::start_with(config, SNAPSHOT_EVERY, Some(host.into())), shutdown).await
+    }
+
+    async fn watch(
+        starting: BoxFuture<'static, anyhow::Result<Node>>,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        let node = starting.await.context("the lock node in this process did not start")?;
         let stop = CancellationToken::new();
         let (stopped, shutdown) = (stop.clone(), shutdown.clone());
         let hosting = tokio::spawn(async move {
-            tokio::select! {
-                () = stopped.cancelled() => {}
+            let ended = tokio::select! {
+                () = stopped.cancelled() => Ok(()),
                 reason = node.failed() => {
                     tracing::error!(reason, "the lock node in this process failed");
                     shutdown.cancel();
+                    Err(anyhow!("the lock node in this process had to stop: {reason}"))
                 }
-            }
+            };
             node.shutdown().await;
+            ended
         });
         Ok(Self { stop, hosting })
     }
 
     /// Stops the member. Call it after everything in the process that holds locks has stopped.
-    pub async fn leave(self) {
+    ///
+    /// # Errors
+    /// The member had failed. The program should exit with an error, so that its supervisor notices.
+    pub async fn stop(self) -> anyhow::Result<()> {
         self.stop.cancel();
-        if let Err(error) = self.hosting.await {
+        self.hosting.await?
+    }
+
+    /// Does the same as [`HostedNode::stop`], and only logs an error.
+    pub async fn leave(self) {
+        if let Err(error) = self.stop().await {
             tracing::error!(%error, "the lock node did not stop cleanly");
         }
     }

@@ -54,12 +54,24 @@ impl Node {
     /// # Errors
     /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
-        // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
-        Box::pin(Self::start_with(config, SNAPSHOT_EVERY))
+        Self::start_with(config, SNAPSHOT_EVERY, None)
     }
 
-    /// Starts a node that takes a snapshot every `snapshot_every` entries.
-    pub(crate) async fn start_with(mut config: NodeConfig, snapshot_every: u64) -> anyhow::Result<Self> {
+    /// Starts a node that takes a snapshot every `snapshot_every` entries, in the program `host`.
+    pub(crate) fn start_with(
+        config: NodeConfig,
+        snapshot_every: u64,
+        host: Option<Arc<str>>,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
+        Box::pin(Self::start_parts(config, snapshot_every, host))
+    }
+
+    async fn start_parts(
+        mut config: NodeConfig,
+        snapshot_every: u64,
+        host: Option<Arc<str>>,
+    ) -> anyhow::Result<Self> {
         config.validate()?;
         let client_port = service_kit::bind(config.client_addr)?;
         let peer_port = service_kit::bind(config.peer_addr)?;
@@ -114,7 +126,7 @@ impl Node {
         ];
         let service = LockService::start(consensus.clone(), replica, clock, faults.clone());
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
-        let api = http::Api::new(service.clone(), tokens, closing.clone());
+        let api = http::Api::new(service.clone(), tokens, host, closing.clone());
         let router = http::router(api.clone(), faults.switches().clone());
         let clients = service_kit::serve(client_port, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "lock node started");

@@ -3,9 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use anyhow::Context as _;
+use clap::builder::ArgPredicate;
 use last_ticket::lab::LabArgs;
-use last_ticket::{Suite, SuiteConfig};
-use service_kit::{Secret, Starting, TelemetryArgs};
+use last_ticket::{EmbeddedMember, Suite, SuiteConfig};
+use lock_node::cli::EmbeddedNodeArgs;
+use service_kit::{Secret, TelemetryArgs};
 use tokio_util::sync::CancellationToken;
 
 /// A ticket shop that shows race conditions, and how to prevent them
@@ -46,15 +48,29 @@ pub(crate) enum Command {
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Service {
     /// Start inventory: events, holds and tickets
-    Inventory(Box<inventory::Config>),
+    Inventory(Box<Hosting<inventory::Config>>),
     /// Start billing: authorizes, captures, voids and refunds payments
-    Billing(Box<billing::Config>),
+    Billing(Box<Hosting<billing::Config>>),
     /// Start checkout: buys tickets with the help of inventory and billing
-    Checkout(Box<checkout::Config>),
+    Checkout(Box<Hosting<checkout::Config>>),
     /// Start the card gateway: stands in for a card processor
     Gateway(Box<card_gateway::Config>),
     /// Start the front door: the page, the public API, the audit and the rounds
     Boxoffice(Box<boxoffice::Config>),
+}
+
+/// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>)))]
+pub(crate) struct Hosting<C: clap::Args> {
+    #[command(flatten)]
+    config: C,
+
+    #[command(
+        flatten,
+        next_help_heading = "Embedded lock node (its members are the default of --lock-urls)"
+    )]
+    node: EmbeddedNodeArgs,
 }
 
 impl Service {
@@ -64,23 +80,47 @@ impl Service {
     /// The service cannot start, or a part of it failed.
     #[allow(clippy::print_stdout)]
     pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let start: Starting = match self {
-            Self::Inventory(config) => inventory::start(*config, shutdown),
-            Self::Billing(config) => billing::start(*config, shutdown),
-            Self::Checkout(config) => checkout::start(*config, shutdown),
-            Self::Gateway(config) => card_gateway::start(*config, shutdown),
+        let stop = shutdown.clone();
+        let (member, start) = match self {
+            Self::Inventory(args) => {
+                let Hosting { mut config, node } = *args;
+                let member =
+                    EmbeddedMember::start(node, &config.service, &mut config.guard.cluster, shutdown);
+                (member.await?, inventory::start(config, stop))
+            }
+            Self::Billing(args) => {
+                let Hosting { mut config, node } = *args;
+                let member =
+                    EmbeddedMember::start(node, &config.service, &mut config.locks.cluster, shutdown);
+                (member.await?, billing::start(config, stop))
+            }
+            Self::Checkout(args) => {
+                let Hosting { mut config, node } = *args;
+                let member =
+                    EmbeddedMember::start(node, &config.service, &mut config.locks.cluster, shutdown);
+                (member.await?, checkout::start(config, stop))
+            }
+            Self::Gateway(config) => (None, card_gateway::start(*config, stop)),
             Self::Boxoffice(mut config) => {
                 let token = &mut config.presenter.presenter_token;
                 // Others in the network can reach this address. Without a token they could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
                     println!("presenter's token {}", token.insert(random_token()).expose());
                 }
-                boxoffice::start(*config, shutdown)
+                (None, boxoffice::start(*config, stop))
             }
         };
-        let running = start.await?;
-        println!("ready http://{}", running.addr);
-        running.join().await
+        let served = match start.await {
+            Ok(running) => {
+                println!("ready http://{}", running.addr);
+                running.join().await
+            }
+            Err(error) => Err(error),
+        };
+        if let Some(member) = member {
+            member.stop().await?;
+        }
+        served
     }
 }
 
@@ -161,15 +201,15 @@ mod tests {
             Some(Command::Service(service)) => Some(service),
             _ => None,
         };
-        let Some(Service::Inventory(config)) = service(&["inventory"]) else { panic!("inventory") };
-        assert_eq!(config.service.listen.to_string(), "127.0.0.1:8201");
-        assert_eq!(config.service.instance, "inventory-1");
-        let Some(Service::Billing(config)) = service(&["billing", "--instance", "b"]) else {
+        let Some(Service::Inventory(args)) = service(&["inventory"]) else { panic!("inventory") };
+        assert_eq!(args.config.service.listen.to_string(), "127.0.0.1:8201");
+        assert_eq!(args.config.service.instance, "inventory-1");
+        let Some(Service::Billing(args)) = service(&["billing", "--instance", "b"]) else {
             panic!("billing")
         };
-        assert_eq!((config.service.instance.as_str(), config.gateway_urls.len()), ("b", 1));
-        let Some(Service::Checkout(config)) = service(&["checkout"]) else { panic!("checkout") };
-        assert_eq!(config.service.database_url, "sqlite://data/checkout.db");
+        assert_eq!((args.config.service.instance.as_str(), args.config.gateway_urls.len()), ("b", 1));
+        let Some(Service::Checkout(args)) = service(&["checkout"]) else { panic!("checkout") };
+        assert_eq!(args.config.service.database_url, "sqlite://data/checkout.db");
         assert!(service(&[]).is_none());
     }
 }

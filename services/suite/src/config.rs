@@ -7,7 +7,7 @@ use clap::builder::FalseyValueParser;
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
 use service_kit::args::defaults;
-use service_kit::{LockArgs, PresenterArgs, Secret, ServiceArgs};
+use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
 /// The ports of all parts, on 127.0.0.1.
@@ -131,6 +131,10 @@ pub struct SuiteConfig {
     #[arg(long, env = "PHONES", value_parser = FalseyValueParser::new())]
     pub phones: bool,
 
+    /// The host names by which clients call the shop.
+    #[command(flatten)]
+    pub hosts: Hosts,
+
     /// The presenter's token, which the front door then requires.
     #[command(flatten)]
     pub presenter: PresenterArgs,
@@ -159,6 +163,7 @@ impl SuiteConfig {
             id,
             client_addr: on(self.ports.lock_clients[at]),
             peer_addr: on(self.ports.lock_peers[at]),
+            hosts: self.hosts.clone(),
             members: members.collect(),
             peer_secret: Some(peer_secret.clone()),
             client_token: self.lock_token.clone(),
@@ -210,6 +215,7 @@ impl SuiteConfig {
         let ip = if self.phones { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         boxoffice::Config {
             listen: (ip, self.ports.front_door).into(),
+            hosts: self.hosts.clone(),
             presenter: self.presenter.clone(),
             checkout_urls: urls(&self.ports.checkout),
             inventory_urls: urls(&self.ports.inventory),
@@ -228,6 +234,7 @@ impl SuiteConfig {
         let instance = format!("{name}-{}", instance + 1);
         ServiceArgs {
             listen: on(port),
+            hosts: self.hosts.clone(),
             enable_faults: !self.no_faults,
             ..ServiceArgs::new(instance, database_url)
         }

@@ -9,26 +9,31 @@
 //! |---|---|
 //! | [`config`] | ports, folders and databases, and the settings of each part |
 //! | [`lab`] | the labs of the workshop |
+//! | `embedded` | a member of the lock cluster inside a single service |
+//! | `own_thread` | a thread for a part that must not wait for the others |
 //! | `secret` | the secret of the lock nodes, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
 pub mod config;
+mod embedded;
 pub mod lab;
+mod own_thread;
 mod ready;
 mod secret;
 
-use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::{BoxFuture, join_all};
 use lock_node::HostedNode;
 use service_kit::{Running, Starting};
-use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 pub use config::{Ports, SuiteConfig};
+pub use embedded::EmbeddedMember;
+
+use crate::own_thread::OwnThread;
 
 /// How long a start may take until a purchase would succeed. Most of it is the election of the lock cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -40,8 +45,7 @@ pub struct Suite {
     shutdown: CancellationToken,
     nodes: Vec<HostedNode>,
     services: Vec<(&'static str, Running)>,
-    /// The threads of single parts end when these are dropped.
-    threads: Vec<oneshot::Sender<()>>,
+    threads: Vec<OwnThread>,
 }
 
 impl Suite {
@@ -87,8 +91,8 @@ impl Suite {
             service.join().await.with_context(|| format!("{name} did not stop cleanly"))
         }))
         .await;
-        join_all(self.nodes.into_iter().map(HostedNode::leave)).await;
-        stopped.into_iter().collect()
+        let nodes = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
+        nodes.into_iter().chain(stopped).collect()
     }
 
     async fn start_parts(&mut self, config: &SuiteConfig) -> anyhow::Result<()> {
@@ -96,7 +100,8 @@ impl Suite {
             .with_context(|| format!("cannot create the data folder {}", config.data_dir.display()))?;
         let secret = secret::peer_secret(&config.data_dir)?;
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
-        let nodes = (1..=3).map(|id| HostedNode::start(config.lock_node(id, &secret), &self.shutdown));
+        let nodes = (1..=3)
+            .map(|id| HostedNode::start_in("last-ticket", config.lock_node(id, &secret), &self.shutdown));
         let mut started = Ok(());
         for (id, node) in (1..).zip(join_all(nodes).await) {
             match node.with_context(|| format!("cannot start lock node {id}")) {
@@ -107,7 +112,7 @@ impl Suite {
         started?;
         // While a request is in a critical section of inventory, other buyers wait. With its own thread it does not wait for the rest of
         // the shop, which sells more under `raft`. The front door's thread answers more buyers when an event is sold out.
-        let (inventory, front_door) = (self.start_thread()?, self.start_thread()?);
+        let (inventory, front_door) = (self.start_thread("inventory")?, self.start_thread("front-door")?);
         let (main, stop) = (Handle::current(), || self.shutdown.clone());
         // One after the other: the first instance of a service creates its database.
         let starts: [(&str, &Handle, Starting); 8] = [
@@ -128,11 +133,10 @@ impl Suite {
     }
 
     /// Starts a thread with its own runtime.
-    fn start_thread(&mut self) -> std::io::Result<Handle> {
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (handle, (sender, dropped)) = (runtime.handle().clone(), oneshot::channel());
-        thread::Builder::new().name("own-thread".to_owned()).spawn(move || runtime.block_on(dropped))?;
-        self.threads.push(sender);
-        Ok(handle)
+    fn start_thread(&mut self, name: &str) -> std::io::Result<Handle> {
+        let thread = OwnThread::start(name)?;
+        let runtime = thread.runtime.clone();
+        self.threads.push(thread);
+        Ok(runtime)
     }
 }

@@ -38,7 +38,7 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
     let service = cluster.lead().await;
     let session_id = open_session(service, 60_000).await;
     let tokens = Tokens { client: None, admin: None };
-    let api = Api::new(service.clone(), tokens, CancellationToken::new());
+    let api = Api::new(service.clone(), tokens, None, CancellationToken::new());
     let router = router(api.clone(), service_kit::Faults::disabled());
     let post = |path: &str, body: &str| {
         let request = Request::post(format!("/v1/sessions/{session_id}/{path}"))

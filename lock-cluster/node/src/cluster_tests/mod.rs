@@ -79,7 +79,7 @@ impl Cluster {
     }
 
     async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(Node::start_with(self.config(at), SNAPSHOT_EVERY).await.unwrap());
+        self.nodes[at] = Some(Node::start_with(self.config(at), SNAPSHOT_EVERY, None).await.unwrap());
     }
 
     /// Adds a new member with an empty disk as a voter.

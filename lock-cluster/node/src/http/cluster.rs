@@ -3,20 +3,30 @@
 use axum::Json;
 use axum::extract::State;
 use lock_api::{AddMember, Backup, ClusterStatus, Restored};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 
 use super::access::Admin;
 use super::{Api, ApiError};
 use crate::config::{ConfigError, Member};
 
+/// How a node sees the cluster, and where the node runs.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct NodeStatus {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    /// The program that hosts this node; null if none has given its name.
+    #[schema(example = "inventory-1")]
+    hosted_by: Option<String>,
+}
+
 /// Show the cluster
 ///
 /// This node's own view, at once and without asking the others. A node without a leader answers, too.
-#[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = ClusterStatus)))]
-pub(crate) async fn status(State(api): State<Api>) -> Json<ClusterStatus> {
-    Json(api.service.status())
+#[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
+pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
+    Json(NodeStatus { status: api.service.status(), hosted_by: api.host.as_deref().map(str::to_owned) })
 }
 
 /// Add a member

@@ -51,6 +51,8 @@ const IN_FLIGHT_MAX: usize = 16_384;
 pub(crate) struct Api {
     service: LockService,
     tokens: Arc<Tokens>,
+    /// The program that hosts this node.
+    host: Option<Arc<str>>,
     waiting: Waiting,
     pipes: Pipes,
     metrics: Metrics,
@@ -59,12 +61,18 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(service: LockService, tokens: Tokens, closing: CancellationToken) -> Self {
+    pub(crate) fn new(
+        service: LockService,
+        tokens: Tokens,
+        host: Option<Arc<str>>,
+        closing: CancellationToken,
+    ) -> Self {
         let metrics = Metrics::new("lock-node", &instance(&service));
         metrics::register(&metrics, &service);
         Self {
             service,
             tokens: Arc::new(tokens),
+            host,
             waiting: Waiting::new(limits::connections_max()),
             pipes: Pipes::new(&metrics),
             metrics,

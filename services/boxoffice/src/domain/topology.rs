@@ -49,6 +49,10 @@ pub(crate) struct NodeView {
     /// Missing if the node does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<ClusterStatus>,
+    /// The instance that hosts the node, or `last-ticket` if the whole shop is one process. Missing if the node is a
+    /// program of its own, or has never responded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hosted_by: Option<String>,
 }
 
 impl NodeView {
@@ -128,7 +132,7 @@ mod tests {
             "requests_waiting": 0, "commands_queued": 0,
         });
         let status = serde_json::from_value(status).expect("a status");
-        NodeView { instance: InstanceView { url, health: Health::Up, detail: None }, status }
+        NodeView { instance: InstanceView { url, health: Health::Up, detail: None }, status, hosted_by: None }
     }
 
     #[test]

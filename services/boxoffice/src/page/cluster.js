@@ -10,7 +10,7 @@ const cards = new Map();
 /** Shows the nodes and services, and their summary in the line of states. */
 function showTopology({ services, cluster }) {
   const { leader, term, nodes } = cluster;
-  nodes.forEach((node, at) => showNode(node.status, node.status?.id ?? at + 1, leader));
+  nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, leader));
   byId("services").replaceChildren(...services.map(serviceLine));
   const all = services.flatMap((service) => service.instances);
   const up = all.filter((instance) => instance.health === "up").length;
@@ -19,17 +19,19 @@ function showTopology({ services, cluster }) {
 }
 
 // The cards stay, and only their texts change: a button that is replaced loses clicks and the focus.
-function showNode(status, id, leader) {
+function showNode({ status, hosted_by: host }, id, leader) {
   if (!cards.has(id)) {
-    const [role, details] = [make("span"), make("small")];
-    const card = make("li", {}, make("strong", {}, t("Node {0}", id)), role, details, isolation(id));
-    cards.set(id, { card, role, details });
+    const [place, role, details] = [make("small", { class: "host" }), make("span"), make("small")];
+    const card = make("li", {}, make("strong", {}, t("Node {0}", id)), place, role, details, isolation(id));
+    cards.set(id, { card, place, role, details });
     byId("nodes").append(card);
   }
-  const { card, role, details } = cards.get(id);
+  const { card, place, role, details } = cards.get(id);
   const leads = status && status.id === leader;
   const isDeposed = status?.role === "leader" && !leads;
   card.className = !status || isDeposed ? "down" : leads ? "leader" : "";
+  if (host) say(place, host === "last-ticket" ? t("with all services") : t("inside {0}", host));
+  else say(place, status ? t("in its own process") : "–");
   say(role, t(!status ? "no answer" : isDeposed ? "leader of an old term" : leads ? "leader" : status.role));
   say(details, status ? `${t("term {0}", status.term)} · ${t("{0} waiting", status.waiters)}` : "–");
 }

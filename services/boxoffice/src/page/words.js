@@ -48,6 +48,9 @@ const SPANISH = {
   "Send the buyers to see their race.": "Envía a los compradores para ver su carrera.",
   // lock cluster and faults
   "Node {0}": "Nodo {0}",
+  "inside {0}": "dentro de {0}",
+  "with all services": "con los servicios",
+  "in its own process": "proceso propio",
   "leader": "líder",
   "follower": "seguidor",
   "candidate": "candidato",

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use futures::future::join_all;
-use lock_api::{Lock, LockList};
+use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
 use service_kit::{NoResponse, Outgoing, repeat};
 
@@ -27,8 +27,14 @@ pub(crate) async fn run(state: AppState, every: Duration) {
 
 async fn probe_all(state: &AppState) -> Result<(), Infallible> {
     let instances = state.services.iter().flat_map(|service| service.instances.iter());
-    let (_, nodes) =
+    let (_, mut nodes) =
         tokio::join!(join_all(instances.map(probe)), join_all(state.nodes.instances.iter().map(probe_node)));
+    // A node that is down cannot name its host, and that is when people want to know it.
+    for (node, before) in nodes.iter_mut().zip(&state.topology.borrow().cluster.nodes) {
+        if node.status.is_none() {
+            node.hosted_by.clone_from(&before.hosted_by);
+        }
+    }
     let services = state.services.iter().map(|service| service.view()).collect();
     let topology = Topology { services, cluster: ClusterView::of(nodes) };
     if state.locks.receiver_count() > 0
@@ -63,15 +69,22 @@ async fn probe(instance: &Instance) {
 
 /// Probes a lock node and reads its status, which a node shows only to clients with the right token.
 async fn probe_node(node: &Instance) -> NodeView {
+    #[derive(Default, Deserialize)]
+    struct Answer {
+        #[serde(flatten)]
+        status: Option<ClusterStatus>,
+        hosted_by: Option<String>,
+    }
     let response = node.send(&Outgoing::get("/v1/cluster"), TIMEOUT).await;
     if response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED) {
         let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN";
         node.note(Health::Unready, Some(detail.to_owned()));
-        return NodeView { instance: node.view(), status: None };
+        return NodeView { instance: node.view(), status: None, hosted_by: None };
     }
     probe(node).await;
-    let status = response.ok().and_then(|response| serde_json::from_slice(response.body()).ok());
-    NodeView { instance: node.view(), status }
+    let answer = response.ok().and_then(|response| serde_json::from_slice(response.body()).ok());
+    let Answer { status, hosted_by } = answer.unwrap_or_default();
+    NodeView { instance: node.view(), status, hosted_by }
 }
 
 async fn read_locks(leader: &Instance) -> Option<Vec<Lock>> {

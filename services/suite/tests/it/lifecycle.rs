@@ -103,3 +103,18 @@ async fn a_taken_port_is_named() {
         assert!(!String::from_utf8_lossy(&run.stdout).contains("ready"), "port {port}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_whole_shop_answers_to_its_allowed_host_names() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut command = program::command(dir.path(), &ports);
+    command.args(["--allowed-hosts", "shop.example"]);
+    let mut program = testkit::Program::spawn("last-ticket", command).unwrap();
+    program.ready(program::READY_WITHIN).await;
+    let door = Door::at(&ports);
+    for port in [ports.front_door, ports.billing[1], ports.lock_clients[0]] {
+        for (host, status) in [("shop.example", 200), ("other.example", 421)] {
+            send(door.request_on(port, Method::GET, "/healthz").header("host", host)).await.is(status);
+        }
+    }
+}

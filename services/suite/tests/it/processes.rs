@@ -6,11 +6,13 @@
 
 use std::time::{Duration, Instant};
 
+use testkit::{eventually, wait_ready};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::door::assert_kept;
-use crate::support::programs::{Name, Programs, Wiring};
+use crate::support::program::READY_WITHIN;
+use crate::support::programs::{HOSTS, Name, Programs, Wiring};
 use crate::support::{Crowd, Manner, order};
 
 const CAPACITY: u32 = 25;
@@ -29,6 +31,25 @@ async fn whoever_is_killed_during_a_burst_nobody_is_sold_or_charged_wrongly() {
     {
         survives(&mut programs, &format!("burst-{burst}"), victim).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_services_are_the_lock_cluster_and_survive_the_loss_of_its_leader() {
+    service_kit::limits::raise_nofile();
+    let mut programs = Programs::start(Wiring::Embedded).await;
+    // It has no --lock-urls, and is only ready if it can acquire locks.
+    wait_ready(READY_WITHIN, &format!("http://127.0.0.1:{}", programs.door.ports().inventory[0])).await;
+    let leader = programs.door.lock_leader().await as usize;
+    survives(&mut programs, "burst", HOSTS[leader - 1]).await;
+
+    programs.kill(HOSTS[1]).await;
+    let nodes = eventually(READY_WITHIN, "the front door to miss member 2", async || {
+        let nodes = programs.door.get("/v1/topology").await.body["cluster"]["nodes"].take();
+        nodes[1]["status"].is_null().then_some(nodes)
+    })
+    .await;
+    assert_eq!([0, 1, 2].map(|at| &nodes[at]["hosted_by"]), ["inventory-1", "billing-1", "checkout-1"]);
+    assert_eq!(programs.run_without_lock_data(2).await.code(), Some(1), "a refused member stops its service");
 }
 
 async fn survives(programs: &mut Programs, event: &str, victim: Name) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::ExitStatus;
 
 use last_ticket::Ports;
 use testkit::{Program, wait_ready};
@@ -38,7 +39,12 @@ pub(crate) enum Wiring {
     Any,
     /// The one with the same number, so that a test knows which instance sells.
     Own,
+    /// Any, and the members of the lock cluster are in the [`HOSTS`].
+    Embedded,
 }
+
+/// The hosts of the members 1, 2 and 3.
+pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkout", 1)];
 
 /// All programs of the suite.
 pub(crate) struct Programs {
@@ -57,7 +63,7 @@ impl Programs {
             running: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
         };
-        for name in ALL {
+        for name in ALL.into_iter().filter(|name| wiring != Wiring::Embedded || name.0 != "lock-node") {
             programs.restart(name).await;
         }
         let front_door = programs.door.shop.base().to_owned();
@@ -77,6 +83,12 @@ impl Programs {
     pub(crate) async fn kill(&mut self, name: Name) {
         let mut program = self.running.remove(&name).expect("it runs");
         program.kill().await;
+    }
+
+    /// Starts a host again without the data of its member, and waits for its end.
+    pub(crate) async fn run_without_lock_data(&self, member: usize) -> ExitStatus {
+        std::fs::remove_dir_all(self.dir.path().join(format!("lock-node-{member}"))).unwrap();
+        Program::spawn("host", self.command(HOSTS[member - 1])).unwrap().wait(READY_WITHIN).await
     }
 
     /// Returns a running program.
@@ -99,7 +111,7 @@ impl Programs {
         let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
         command.args([service, "--instance", &format!("{service}-{instance}")]);
         let inventories = match self.wiring {
-            Wiring::Any => urls(&ports.inventory),
+            Wiring::Any | Wiring::Embedded => urls(&ports.inventory),
             Wiring::Own => urls(&ports.inventory[at..=at]),
         };
         let listen = match service {
@@ -117,9 +129,11 @@ impl Programs {
             }
             service => {
                 command.args(["--database-url", &database(dir, service)]);
-                command.arg("--enable-faults");
-                command.args(["--lock-urls", &urls(&ports.lock_clients)]);
-                command.args(["--session-ttl-ms", LOCK_SESSION_TTL_MS]);
+                command.args(["--enable-faults", "--session-ttl-ms", LOCK_SESSION_TTL_MS]);
+                match HOSTS.iter().position(|host| self.wiring == Wiring::Embedded && *host == name) {
+                    Some(at) => add_member(command.arg("--embed-lock-node"), ports, dir, at + 1),
+                    None => command.args(["--lock-urls", &urls(&ports.lock_clients)]),
+                };
                 match service {
                     "inventory" => ports.inventory[at],
                     "billing" => {
@@ -142,11 +156,15 @@ impl Programs {
 
 fn lock_node(ports: &Ports, dir: &Path, id: usize) -> Command {
     let mut command = Command::new(testkit::binary("lock-node"));
-    command.args(["--id", &id.to_string(), "--bootstrap", "--enable-faults"]).args(members(ports));
-    command.arg("--data-dir").arg(dir.join(format!("lock-node-{id}")));
-    command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test");
-    command.env("RUST_LOG", log_filter());
+    add_member(command.args(["--enable-faults", "--id"]), ports, dir, id).env("RUST_LOG", log_filter());
     command
+}
+
+/// Adds the id of a member, and then its other flags.
+fn add_member<'a>(command: &'a mut Command, ports: &Ports, dir: &Path, id: usize) -> &'a mut Command {
+    command.args([&id.to_string(), "--bootstrap"]).args(members(ports));
+    command.arg("--data-dir").arg(dir.join(format!("lock-node-{id}")));
+    command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test")
 }
 
 fn log_filter() -> String {

@@ -1,0 +1,54 @@
+//! A member of the lock cluster inside inventory, billing or checkout (`--embed-lock-node`).
+//!
+//! The member starts before its service and stops after it, so that the service can close its lock session. The service
+//! is a client like any other: it asks the leader, which may be in another service. Neither waits for a leader at the
+//! start, because a new cluster has none until all its members run.
+
+use lock_node::cli::EmbeddedNodeArgs;
+use lock_node::{HostedNode, Member};
+use service_kit::{LockArgs, ServiceArgs};
+use tokio_util::sync::CancellationToken;
+
+use crate::own_thread::OwnThread;
+
+/// A member that runs inside a service.
+#[derive(Debug)]
+pub struct EmbeddedMember {
+    node: HostedNode,
+    /// A heartbeat that waited behind a burst of buyers would cause an election.
+    _thread: OwnThread,
+}
+
+impl EmbeddedMember {
+    /// Starts the member if the flags ask for one. Where the service has no lock URLs or no token in `cluster`, it gets
+    /// those of the member. A member that fails cancels `shutdown`.
+    ///
+    /// # Errors
+    /// The flags are not valid, or the member cannot start.
+    pub async fn start(
+        args: EmbeddedNodeArgs,
+        service: &ServiceArgs,
+        cluster: &mut LockArgs,
+        shutdown: CancellationToken,
+    ) -> anyhow::Result<Option<Self>> {
+        let Some(mut config) = args.into_config(service.enable_faults)? else { return Ok(None) };
+        config.hosts = service.hosts.clone();
+        if cluster.lock_urls.is_empty() {
+            cluster.lock_urls = config.members.iter().map(Member::client_url).collect();
+        }
+        if cluster.lock_token.is_none() {
+            cluster.lock_token.clone_from(&config.client_token);
+        }
+        let (thread, host) = (OwnThread::start("lock-node")?, service.instance.clone());
+        let node = thread.runtime.spawn(async move { HostedNode::start_in(&host, config, &shutdown).await });
+        Ok(Some(Self { node: node.await??, _thread: thread }))
+    }
+
+    /// Stops the member. Call it after the service has stopped.
+    ///
+    /// # Errors
+    /// The member had failed.
+    pub async fn stop(self) -> anyhow::Result<()> {
+        self.node.stop().await
+    }
+}
