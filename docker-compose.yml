@@ -1,5 +1,6 @@
-# Runs each part of Last Ticket in its own container, with PostgreSQL. The front door and the lock nodes have ports on
-# 127.0.0.1.
+# Runs each service of Last Ticket in its own container, with PostgreSQL. inventory-1, billing-1 and checkout-1 each host one
+# member of the lock cluster; docker-compose.separate.yml gives the members their own containers. The front door and the
+# members have ports on 127.0.0.1.
 #
 #   docker compose up -d --build --wait                      starts everything; then open http://127.0.0.1:8080
 #   docker compose exec boxoffice cat /secrets/presenter     prints the token that the page asks for
@@ -8,7 +9,7 @@
 #   OTEL_EXPORTER_OTLP_ENDPOINT=http://jaeger:4318 docker compose --profile observability up -d --wait
 #                                                            also starts Prometheus (port 9090) and Jaeger (port 16686), and sends
 #                                                            the traces of all purchases to Jaeger
-#   docker compose kill lock-1                               stops one lock node; the others continue
+#   docker compose kill billing-1                            stops an instance and its member; the others continue
 #   docker compose down -v                                   deletes everything, data included
 name: last-ticket
 
@@ -19,14 +20,15 @@ x-program: &program
   init: true
   volumes:
     - secrets:/secrets:ro
-  healthcheck: &healthcheck
+  healthcheck: &healthcheck # `wget -Y off` ignores the proxy variables that Docker may add to a container
     interval: 2s
     timeout: 2s
     retries: 30
     start_period: 30s
 
 x-environment: &environment
-  ALLOWED_HOSTS: gateway,inventory-1,inventory-2,billing-1,billing-2,checkout-1,checkout-2 # the names by which the containers call each other
+  # The names by which the containers call each other, and your own.
+  ALLOWED_HOSTS: &hosts gateway,inventory-1,inventory-2,billing-1,billing-2,checkout-1,checkout-2,${ALLOWED_HOSTS:-localhost}
   PGPASSFILE: /secrets/pgpass
   LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
   LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, the lock cluster answers only clients that send it
@@ -34,6 +36,7 @@ x-environment: &environment
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   RUST_LOG: ${RUST_LOG:-info}
 
+# The lock data contains the names lock-1 to lock-3. So the container that has a member also has its name.
 x-lock-environment: &lock-environment
   LOCK_NODE_MEMBERS: 1=lock-1:8601,lock-1:8501 2=lock-2:8601,lock-2:8501 3=lock-3:8601,lock-3:8501
   LOCK_NODE_CLIENT_ADDR: 0.0.0.0:8501
@@ -43,6 +46,7 @@ x-lock-environment: &lock-environment
   LOCK_NODE_PEER_SECRET_FILE: /secrets/lock-peers
   LOCK_NODE_ADMIN_TOKEN_FILE: /secrets/lock-admin
   LOCK_NODE_CLIENT_TOKEN: *lock-client-token
+  ALLOWED_HOSTS: *hosts
   ENABLE_FAULTS: "true"
   OTEL_EXPORTER_OTLP_ENDPOINT: *traces
   RUST_LOG: ${RUST_LOG:-info}
@@ -51,14 +55,9 @@ x-after-secrets: &after-secrets
   secrets:
     condition: service_healthy
 
-x-after-stores: &after-stores
+# The services do not wait for each other: none has locks until all three members have created the cluster.
+x-after-postgres: &after-postgres
   postgres:
-    condition: service_healthy
-  lock-1:
-    condition: service_healthy
-  lock-2:
-    condition: service_healthy
-  lock-3:
     condition: service_healthy
 
 services:
@@ -102,8 +101,11 @@ services:
       <<: *healthcheck
       test: ["CMD", "pg_isready", "-q", "-h", "127.0.0.1", "-U", "last_ticket", "-d", "postgres"]
 
+  # Started by docker-compose.separate.yml only. `scale: 0` makes `up` remove these containers, which frees their ports and
+  # volumes for the services.
   lock-1: &lock
     <<: *program
+    scale: 0
     command: lock-node
     depends_on: *after-secrets
     environment:
@@ -115,7 +117,7 @@ services:
       - secrets:/secrets:ro
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8501/readyz"]
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8501/readyz"]
   lock-2:
     <<: *lock
     environment:
@@ -138,85 +140,102 @@ services:
   gateway:
     <<: *program
     command: last-ticket gateway
-    depends_on:
-      postgres:
-        condition: service_healthy
+    depends_on: *after-postgres
     environment:
       <<: *environment
       LISTEN: 0.0.0.0:8401
       DATABASE_URL: postgres://last_ticket@postgres:5432/gateway
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8401/readyz"]
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8401/readyz"]
 
-  inventory-1: &inventory
+  inventory-2: &inventory
     <<: *program
     command: last-ticket inventory
-    depends_on: *after-stores
+    depends_on: *after-postgres
     environment: &inventory-environment
       <<: *environment
       # These servers run with `--profile rivals` only. Without them, their strategies answer `strategy-unavailable`.
       REDIS_URL: redis://redis:6379
       ETCD_URLS: http://etcd:2379
       CONSUL_URL: http://consul:8500
-      INSTANCE: inventory-1
+      INSTANCE: inventory-2
       LISTEN: 0.0.0.0:8201
       DATABASE_URL: postgres://last_ticket@postgres:5432/inventory
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8201/readyz"]
-  inventory-2:
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8201/readyz"]
+  inventory-1:
     <<: *inventory
+    command: last-ticket inventory --embed-lock-node 1
     environment:
-      <<: *inventory-environment
-      INSTANCE: inventory-2
+      <<: [*inventory-environment, *lock-environment]
+      INSTANCE: inventory-1
+    networks:
+      default:
+        aliases: [lock-1]
+    ports: ["127.0.0.1:${LOCK_1_PORT:-8501}:8501"]
+    volumes:
+      - lock-1:/data
+      - secrets:/secrets:ro
 
-  billing-1: &billing
+  billing-2: &billing
     <<: *program
     command: last-ticket billing
     depends_on:
-      <<: *after-stores
+      <<: *after-postgres
       gateway:
         condition: service_healthy
     environment: &billing-environment
       <<: *environment
-      INSTANCE: billing-1
+      INSTANCE: billing-2
       LISTEN: 0.0.0.0:8301
       DATABASE_URL: postgres://last_ticket@postgres:5432/billing
       GATEWAY_URLS: http://gateway:8401
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8301/readyz"]
-  billing-2:
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8301/readyz"]
+  billing-1:
     <<: *billing
+    command: last-ticket billing --embed-lock-node 2
     environment:
-      <<: *billing-environment
-      INSTANCE: billing-2
+      <<: [*billing-environment, *lock-environment]
+      INSTANCE: billing-1
+    networks:
+      default:
+        aliases: [lock-2]
+    ports: ["127.0.0.1:${LOCK_2_PORT:-8502}:8501"]
+    volumes:
+      - lock-2:/data
+      - secrets:/secrets:ro
 
-  checkout-1: &checkout
+  checkout-2: &checkout
     <<: *program
     command: last-ticket checkout
-    depends_on:
-      <<: *after-stores
-      inventory-1:
-        condition: service_healthy
-      billing-1:
-        condition: service_healthy
+    depends_on: *after-postgres
     environment: &checkout-environment
       <<: *environment
-      INSTANCE: checkout-1
+      INSTANCE: checkout-2
       LISTEN: 0.0.0.0:8101
       DATABASE_URL: postgres://last_ticket@postgres:5432/checkout
       INVENTORY_URLS: http://inventory-1:8201,http://inventory-2:8201
       BILLING_URLS: http://billing-1:8301,http://billing-2:8301
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8101/readyz"]
-  checkout-2:
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8101/readyz"]
+  checkout-1:
     <<: *checkout
+    command: last-ticket checkout --embed-lock-node 3
     environment:
-      <<: *checkout-environment
-      INSTANCE: checkout-2
+      <<: [*checkout-environment, *lock-environment]
+      INSTANCE: checkout-1
+    networks:
+      default:
+        aliases: [lock-3]
+    ports: ["127.0.0.1:${LOCK_3_PORT:-8503}:8501"]
+    volumes:
+      - lock-3:/data
+      - secrets:/secrets:ro
 
   boxoffice:
     <<: *program
@@ -232,7 +251,7 @@ services:
         condition: service_healthy
     environment:
       LISTEN: 0.0.0.0:8080
-      ALLOWED_HOSTS: boxoffice # the name by which the load test calls it
+      ALLOWED_HOSTS: boxoffice,${ALLOWED_HOSTS:-localhost} # the name by which the load test calls it, and your own
       CHECKOUT_URLS: http://checkout-1:8101,http://checkout-2:8101
       INVENTORY_URLS: http://inventory-1:8201,http://inventory-2:8201
       BILLING_URLS: http://billing-1:8301,http://billing-2:8301
@@ -246,7 +265,7 @@ services:
       - "127.0.0.1:${FRONT_DOOR_PORT:-8080}:8080"
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8080/readyz"]
+      test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8080/readyz"]
 
   redis:
     image: redis:8-trixie

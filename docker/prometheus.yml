@@ -3,6 +3,7 @@ global:
   scrape_interval: 5s
 scrape_configs:
   - job_name: last-ticket
+    honor_labels: true # each part names itself in the label `instance`, which Prometheus would rename
     static_configs:
       - targets:
           - boxoffice:8080
