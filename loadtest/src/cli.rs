@@ -1,11 +1,16 @@
 //! The flags of `loadtest`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::builder::ArgPredicate;
+use clap::{Parser, Subcommand, ValueEnum};
 use goose::config::GooseConfiguration;
 use service_kit::PresenterArgs;
-use ticketing_types::{PaymentKey, Strategy};
+use service_kit::args::ms;
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
+
+use crate::experiment::Experiment;
 
 const EXIT_HELP: &str = "\
 Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing) ·
@@ -24,13 +29,13 @@ pub struct Args {
 /// The measurements.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run rounds of several strategies and put them side by side
+    /// Run four experiments with goose, each without and with its protection
     #[command(after_help = COMPARE_HELP)]
     Compare(CompareArgs),
     /// Run a goose load test: buyers arrive steadily and buy tickets of many events
     #[command(after_help = SALE_HELP)]
     Sale(Box<SaleArgs>),
-    /// Measure sales per second, "sold out" answers per second, and the latency of a single purchase
+    /// Measure sales per second, "sold out" answers per second, a single purchase, a burst, and memory
     #[command(after_help = THROUGHPUT_HELP)]
     Throughput(ThroughputArgs),
 }
@@ -62,6 +67,11 @@ pub struct ShopArgs {
     /// Consul server for a shop that is started
     #[arg(long, env = "LOADTEST_CONSUL_URL", value_name = "URL")]
     pub consul_url: Option<String>,
+
+    /// How long an inventory instance of a shop that is started may pass a lock from one request to the next, in
+    /// milliseconds. 0: each request gets its own grant [default: that of `last-ticket`]
+    #[arg(long = "lock-pass-on-ms", env = "LOADTEST_LOCK_PASS_ON_MS", value_name = "TIME", value_parser = ms(0..=1_000))]
+    pub lock_pass_on: Option<Duration>,
 }
 
 const THROUGHPUT_HELP: &str = "\
@@ -77,11 +87,27 @@ pub struct ThroughputArgs {
     #[arg(long, env = "LOADTEST_AGAINST", value_name = "PATH")]
     pub against: Option<PathBuf>,
 
+    /// Strategies to measure, comma-separated
+    #[arg(long, env = "LOADTEST_THROUGHPUT_STRATEGIES", default_value = "atomic,raft", value_parser = strategies)]
+    pub strategies: std::vec::Vec<Strategy>,
+
+    /// How the money is protected: none, process, raft, raft-unfenced or unique [default: that of each strategy]
+    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    pub charge_strategy: Option<ChargeStrategy>,
+
+    /// What to measure, comma-separated: sales, sold-out, latency, burst (1000 buyers for 100 seats); or `all`
+    #[arg(long, env = "LOADTEST_MEASURE", default_value = "all", value_parser = list::<Measurement>)]
+    pub measure: std::vec::Vec<Measurement>,
+
+    /// Events that the sales are spread over (1 to 1000)
+    #[arg(long, env = "LOADTEST_THROUGHPUT_EVENTS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub events: u32,
+
     /// Rounds of each program; the table has the medians (1 to 100)
     #[arg(long, env = "LOADTEST_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
 
-    /// Duration of each measurement in seconds; a round has six of them for each program (1 to 600)
+    /// Duration of each measurement in seconds; a round has three for each strategy and program (1 to 600)
     #[arg(long, env = "LOADTEST_SECONDS", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=600))]
     pub seconds: u32,
 
@@ -94,19 +120,44 @@ pub struct ThroughputArgs {
     pub shop: ShopArgs,
 }
 
+/// A measurement of `loadtest throughput`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Measurement {
+    /// Sales per second, and grants per sale
+    Sales,
+    /// "Sold out" answers per second
+    SoldOut,
+    /// The time of a purchase if there is only one client
+    Latency,
+    /// The time until all buyers of a burst are served
+    Burst,
+}
+
 const COMPARE_HELP: &str = "\
 Examples:
-  loadtest compare                                       five strategies, five rounds each
+  loadtest compare                                       four experiments, five rounds of each side
   loadtest compare --strategies all                      every strategy whose server or database is there
   loadtest compare --strategies none --widen-ms 5        make the race easier to hit
-  loadtest compare --strategies raft --payment-key fresh a lock does not prevent a second charge after a lost reply
+  loadtest compare --experiments lost-reply              a lock does not prevent a second charge after a lost reply
   loadtest compare --events 100 --capacity 10            1000 buyers without a hot event
   loadtest compare --target http://127.0.0.1:8080        against a running shop";
 
 /// Flags of `loadtest compare`.
 #[derive(Debug, Clone, Parser)]
 pub struct CompareArgs {
-    /// Strategies to compare, comma-separated, in the order of the report; or `all`
+    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply; or `all`. With --strategies
+    /// or --no-storm, the default is last-tickets
+    #[arg(
+        long,
+        env = "LOADTEST_EXPERIMENTS",
+        default_value = "all",
+        default_value_if("strategies", ArgPredicate::IsPresent, "last-tickets"),
+        default_value_if("no_storm", "true", "last-tickets"),
+        value_parser = list::<Experiment>
+    )]
+    pub experiments: std::vec::Vec<Experiment>,
+
+    /// Strategies for the last tickets, comma-separated, in the order of the report; or `all`
     #[arg(
         long,
         env = "LOADTEST_STRATEGIES",
@@ -123,11 +174,11 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub capacity: u32,
 
-    /// Buyers of each burst; each sends one purchase and can pay (1 to 5000)
+    /// Buyers of each burst; the experiments about money use at most 50 (1 to 5000)
     #[arg(long, env = "LOADTEST_BUYERS", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=5000))]
     pub buyers: u32,
 
-    /// Rounds of each strategy; the report has each and the medians (1 to 100)
+    /// Rounds of each side; the report has each and the medians (1 to 100)
     #[arg(long, env = "LOADTEST_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
 
@@ -143,7 +194,16 @@ pub struct CompareArgs {
     #[command(flatten)]
     pub shop: ShopArgs,
 
-    /// How payment keys are made: stable or fresh [default: the strategy's own: fresh for none, stable for all others]
+    /// How the money is protected: none, process, raft, raft-unfenced or unique. double-click and delivered-twice compare it
+    /// with none [default: raft; unique if nothing else in the run needs the lock cluster]
+    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    pub charge_strategy: Option<ChargeStrategy>,
+
+    /// How long a buyer retries with the same key after a 503 or a lost answer, in milliseconds. 0: no retries
+    #[arg(long = "retry-ms", env = "LOADTEST_RETRY_MS", value_name = "TIME", default_value = "60000", value_parser = ms(0..=600_000))]
+    pub retry_for: Duration,
+
+    /// How payment keys are made: stable or fresh [default: stable; fresh for delivered-twice]
     #[arg(long, env = "LOADTEST_PAYMENT_KEY")]
     pub payment_key: Option<PaymentKey>,
 
@@ -151,13 +211,42 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_WIDEN_MS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=10_000))]
     pub widen_ms: u64,
 
-    /// Skip the retry storm
+    /// Skip the retry storm after each round of the last tickets
     #[arg(long, env = "LOADTEST_NO_STORM", value_parser = clap::builder::FalseyValueParser::new())]
     pub no_storm: bool,
 
     /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds
     #[arg(long, env = "LOADTEST_MAX_P99_MS")]
     pub max_p99_ms: Option<f64>,
+}
+
+impl CompareArgs {
+    /// Returns the charge strategy of all sides that do not compare it.
+    pub(crate) fn charge_strategy(&self) -> ChargeStrategy {
+        let needs_cluster = self.experiments != [Experiment::LastTickets]
+            || self
+                .strategies
+                .iter()
+                .any(|strategy| strategy.default_charge_strategy() == ChargeStrategy::Raft);
+        self.charge_strategy.unwrap_or(if needs_cluster {
+            ChargeStrategy::Raft
+        } else {
+            ChargeStrategy::Unique
+        })
+    }
+}
+
+/// Parses comma-separated names, or `all`.
+fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
+    if text.trim().eq_ignore_ascii_case("all") {
+        return Ok(T::value_variants().to_vec());
+    }
+    let values: Result<_, _> = text.split(',').map(|name| T::from_str(name.trim(), true)).collect();
+    values.map_err(|_| {
+        let known = T::value_variants().iter().filter_map(T::to_possible_value);
+        let known: Vec<_> = known.map(|value| value.get_name().to_owned()).collect();
+        format!("known names are {}", known.join(", "))
+    })
 }
 
 /// Parses comma-separated strategies, or `all`.
@@ -171,7 +260,10 @@ Examples:
   loadtest sale --users 200 --increase-rate 20 --run-time 1m --report-file sale.html
   loadtest sale --script loadtest/scripts/steady.toml           stages and thresholds
   loadtest sale --strategy none --events 1 --capacity 500       show the race
-  loadtest sale --host http://127.0.0.1:8080                    against a running shop";
+  loadtest sale --host http://127.0.0.1:8080                    against a running shop
+
+Thresholds of --threshold and of the script both apply. The controllers of goose are closed, unless you ask for one with
+--telnet-port, --telnet-host, --websocket or --no-autostart.";
 
 /// Flags of `loadtest sale`, and all options of goose.
 #[derive(Debug, Clone, Parser)]
@@ -183,6 +275,11 @@ pub struct SaleArgs {
     /// How the shop protects its seats
     #[arg(long, env = "LOADTEST_STRATEGY", default_value = "raft")]
     pub strategy: Strategy,
+
+    /// How the shop protects the money: none, process, raft, raft-unfenced or unique [default: that of the script, or of the
+    /// strategy]
+    #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
+    pub charge_strategy: Option<ChargeStrategy>,
 
     /// Events that the buyers are spread over (1 to 1000)
     #[arg(long, env = "LOADTEST_EVENTS", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]

@@ -1,17 +1,20 @@
-//! `loadtest compare`: runs rounds of several strategies and reports them side by side.
+//! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
 //!
-//! The strategies alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
+//! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use buyers::{Plan, Progress, RunId, Shop, ShopError, StormPlan, StrategyReport, burst, judge, round};
+use buyers::{
+    Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge, round,
+};
 use service_kit::Machine;
-use ticketing_types::{Effect, FaultSpec, Strategy};
 
+use crate::attack;
 use crate::cli::CompareArgs;
-use crate::report::{self, Comparison, Timeline};
+use crate::experiment::Experiment;
+use crate::report::{self, Comparison, ExperimentReport, SideReport, Timeline};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
@@ -20,32 +23,46 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
     let target = Target::open(&args.shop).await?;
-    let (strategies, timelines) = all_rounds(args, &target.shop).await?;
+    let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
+    for &experiment in &args.experiments {
+        let (report, first_rounds) = attack::until_ctrl_c(all_rounds(args, &target.shop, experiment)).await?;
+        if experiment == Experiment::LastTickets {
+            strategies = report.sides.iter().map(|side| side.result.clone()).collect();
+            timelines = first_rounds;
+        }
+        experiments.push(report);
+    }
     let build = if cfg!(debug_assertions) { "debug" } else { "release" };
     let comparison = Comparison {
         version: format!("{} ({build} build)", env!("CARGO_PKG_VERSION")),
         machine: Machine::describe(),
         settings: settings(args, &target.name),
+        experiments,
         strategies,
         timelines,
     };
-    println!(
-        "\n{}\n{}",
-        report::table(&comparison.strategies),
-        report::wrap(&comparison.settings, 0).trim_end()
-    );
+    for experiment in &comparison.experiments {
+        println!("\n{}", report::experiment(experiment));
+    }
+    print!("{}", report::wrap(&comparison.settings, 0));
     println!("Version {}, {}.", comparison.version, comparison.machine);
     report::write(&comparison, &args.out)?;
-    Ok(judge::exit_status(&comparison.strategies, threshold_missed(args, &comparison.strategies)))
+    let sides = comparison.experiments.into_iter().flat_map(|experiment| experiment.sides);
+    let results: Vec<_> = sides.map(|side| side.result).collect();
+    // The other experiments cause retries on purpose. Their latency counts only in a run without the last tickets.
+    let timed = if comparison.strategies.is_empty() { &results } else { &comparison.strategies };
+    let too_slow = args.max_p99_ms.is_some_and(|max_ms| timed.iter().any(|side| misses_p99(side, max_ms)));
+    Ok(judge::exit_status(&results, too_slow))
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {
-    let events = if args.events > 1 { format!("{} events with ", args.events) } else { String::new() };
-    let each = if args.events > 1 { " each" } else { "" };
-    let mut text = format!(
-        "{} buyers for {events}{} seats{each}, {} rounds of each strategy, seed {}, {target}",
-        args.buyers, args.capacity, args.rounds, args.seed
-    );
+    let mut text = format!("{} rounds of each side, seed {}, {target}", args.rounds, args.seed);
+    if args.experiments.contains(&Experiment::LastTickets) {
+        let events =
+            if args.events > 1 { format!("each of {} events", args.events) } else { "one event".to_owned() };
+        text +=
+            &format!(". The last tickets: {} buyers for {} seats of {events}", args.buyers, args.capacity);
+    }
     if args.widen_ms > 0 {
         text += &format!(", {} ms of delay between read and write", args.widen_ms);
     }
@@ -55,80 +72,98 @@ fn settings(args: &CompareArgs, target: &str) -> String {
     text + ". Counts are lowest–highest, times and speeds are medians."
 }
 
-async fn all_rounds(args: &CompareArgs, shop: &Shop) -> anyhow::Result<(Vec<StrategyReport>, Vec<Timeline>)> {
-    let run = RunId::fresh().to_string();
-    let mut timelines = Vec::new();
-    let mut columns: Vec<_> = args.strategies.iter().map(|&strategy| (strategy, Vec::new(), None)).collect();
-    for n in 0..args.rounds {
-        for turn in 0..columns.len() {
-            let at = (n as usize + turn) % columns.len();
-            let (strategy, rounds, skipped) = &mut columns[at];
-            if skipped.is_some() {
-                continue;
-            }
-            let plan = plan(args, RunId::named(&format!("{}s{at}", &run[..8])), *strategy, n);
-            let progress = Progress::default();
-            let burst = async || Ok::<_, ShopError>(burst::release(shop, &plan, &progress).await);
-            let evidence = tokio::select! {
-                evidence = round::play(shop, &plan, &progress, burst) => evidence,
-                () = show_progress(&progress, *strategy, n, args.rounds) => unreachable!("it never ends"),
-            };
-            let evidence = match evidence {
-                Ok(evidence) => evidence,
-                Err(ShopError::StrategyUnavailable { detail }) => {
-                    *skipped = Some(detail);
-                    continue;
-                }
-                Err(error) => return Err(error.into()),
-            };
-            if n == 0 {
-                timelines.push(Timeline::of(*strategy, &evidence.burst.records));
-            }
-            let report = judge::round(&evidence);
-            print(&format!(
-                "round {}/{} {:<14} {:5.1} s  {}: {}\n",
-                n + 1,
-                args.rounds,
-                strategy.name(),
-                report.wall_ms / 1000.0,
-                report.verdict,
-                report.reason,
-            ));
-            rounds.push(report);
-        }
-    }
-    let strategies = columns.into_iter().map(|(strategy, rounds, skipped)| match skipped {
-        Some(why) => StrategyReport::skipped(strategy, why),
-        None => judge::strategy(strategy, rounds),
-    });
-    Ok((strategies.collect(), timelines))
+/// One side of an experiment, and its rounds so far.
+struct Side {
+    setting: &'static str,
+    plan: Plan,
+    rounds: Vec<RoundReport>,
+    /// Why the shop cannot run this side.
+    unavailable: Option<String>,
 }
 
-fn plan(args: &CompareArgs, run: RunId, strategy: Strategy, n: u32) -> Plan {
-    let fault = (args.widen_ms > 0).then(|| FaultSpec {
-        point: "inventory.critical-section".to_owned(),
-        effect: Effect::Delay(Duration::from_millis(args.widen_ms)),
-        percent: 100,
-    });
-    Plan {
-        seed: args.seed.wrapping_add(n.into()),
-        payment_key: args.payment_key,
-        events: args.events,
-        capacity: args.capacity,
-        buyers: args.buyers,
-        storm: (!args.no_storm).then(StormPlan::default),
-        fault,
-        ..Plan::new(run, strategy)
+impl Side {
+    fn judge(self) -> SideReport {
+        let mut result = judge::strategy(self.plan.strategy, self.rounds);
+        match (self.unavailable, result.verdict) {
+            (None, _) | (_, StrategyVerdict::Fail) => {}
+            (Some(why), StrategyVerdict::Skipped) => result.reason = why,
+            (Some(why), _) => {
+                result.verdict = StrategyVerdict::Unknown;
+                result.reason = format!("not available after round {}: {why}", result.rounds.len());
+            }
+        }
+        SideReport { setting: self.setting, result }
     }
+}
+
+/// Runs an experiment. Also returns the sales in the first round of each side.
+async fn all_rounds(
+    args: &CompareArgs,
+    shop: &Shop,
+    experiment: Experiment,
+) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
+    print(&format!("{}\n", experiment.title()));
+    let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
+    let mut sides: Vec<_> = experiment.sides(args).into_iter().map(side).collect();
+    let mut timelines = Vec::new();
+    for n in 0..args.rounds {
+        let first = n as usize % sides.len().max(1);
+        let (later, sooner) = sides.split_at_mut(first);
+        for side in sooner.iter_mut().chain(later).filter(|side| side.unavailable.is_none()) {
+            let plan =
+                Plan { run: RunId::fresh(), seed: args.seed.wrapping_add(n.into()), ..side.plan.clone() };
+            let label = format!("round {}/{} {:<14}", n + 1, args.rounds, side.setting);
+            match one_round(shop, &plan, args.retry_for, &label).await {
+                Ok((report, timeline)) => {
+                    side.rounds.push(report);
+                    timelines.extend((n == 0).then_some(timeline));
+                }
+                Err(error) => match error.downcast()? {
+                    ShopError::StrategyUnavailable { detail } => side.unavailable = Some(detail),
+                    error => return Err(error.into()),
+                },
+            }
+        }
+    }
+    let sides = sides.into_iter().map(Side::judge).collect();
+    let report = ExperimentReport {
+        name: experiment,
+        differs: experiment.differs(),
+        same: experiment.same(args),
+        sides,
+    };
+    Ok((report, timelines))
+}
+
+async fn one_round(
+    shop: &Shop,
+    plan: &Plan,
+    retry_for: Duration,
+    label: &str,
+) -> anyhow::Result<(RoundReport, Timeline)> {
+    let progress = Progress::default();
+    let mut goose_requests = None;
+    let burst = async || {
+        let (burst, requests) = attack::burst(shop, plan, retry_for, &progress).await?;
+        goose_requests = Some(requests);
+        anyhow::Ok(burst)
+    };
+    let evidence = tokio::select! {
+        evidence = round::play(shop, plan, &progress, burst) => evidence?,
+        () = show_progress(&progress, label) => unreachable!("it never ends"),
+    };
+    let report = RoundReport { goose_requests, ..judge::round(&evidence) };
+    print(&format!("{label} {:5.1} s  {}: {}\n", report.wall_ms / 1000.0, report.verdict, report.reason));
+    Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
 }
 
 /// Shows on a terminal how far the round is, twice per second. A log gets a line per finished round only.
-async fn show_progress(progress: &Progress, strategy: Strategy, n: u32, rounds: u32) {
+async fn show_progress(progress: &Progress, label: &str) {
     loop {
         if std::io::stderr().is_terminal() {
             let now = progress.now();
             let phase = format!("{:?}", now.phase).to_lowercase();
-            print(&format!("round {}/{rounds} {strategy}: {phase} {}/{}", n + 1, now.answered, now.expected));
+            print(&format!("{label} {phase} {}/{}  ", now.answered, now.expected));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -141,7 +176,10 @@ fn print(text: &str) {
     eprint!("{clear}{text}");
 }
 
-fn threshold_missed(args: &CompareArgs, strategies: &[StrategyReport]) -> bool {
-    args.max_p99_ms
-        .is_some_and(|max| strategies.iter().any(|s| !s.rounds.is_empty() && s.medians.latency_ms.p99 > max))
+/// Whether the median round needed longer than this to serve 99 of 100 buyers, or did not serve that many.
+fn misses_p99(side: &StrategyReport, max_ms: f64) -> bool {
+    let p99_ms = |round: &RoundReport| {
+        if round.unserved * 100 > round.buyers { f64::INFINITY } else { round.latency_ms.p99 }
+    };
+    buyers::stats::median(side.rounds.iter().map(p99_ms)) > max_ms
 }

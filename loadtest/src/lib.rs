@@ -5,14 +5,18 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`cli`] | the flags |
-//! | [`compare`] | rounds of several strategies, in which all buyers send at the same moment |
-//! | [`sale`] | a steady arrival of buyers, sent by [goose](https://book.goose.rs), with the scripts of `script` |
+//! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
+//! | [`experiment`] | the four experiments, and the one setting that each changes |
+//! | [`sale`] | a steady arrival of buyers, with the scripts of `script` |
+//! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`target`] | the shop that is measured |
 //! | [`report`] | the table, `report.json` and `report.html` |
 
+mod attack;
 pub mod cli;
 pub mod compare;
+pub mod experiment;
 pub mod report;
 pub mod sale;
 mod script;

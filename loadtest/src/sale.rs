@@ -3,16 +3,17 @@
 //! All options of goose work here. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
 //! After goose's metrics come the audit of all events and the verdict, as in `loadtest compare`.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::ensure;
-use buyers::{Answer, Burst, Order, Plan, Progress, Record, RunId, Shop, judge, round};
-use goose::GooseError;
+use anyhow::{Context as _, ensure};
+use buyers::{Plan, Progress, RunId, judge, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
+use serde_json::json;
 
+use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
 use crate::report;
 use crate::script::{Script, USERS_MAX};
@@ -23,128 +24,101 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(
 
 /// What all users share.
 struct Sale {
-    shop: Shop,
     plan: Plan,
     next_buyer: AtomicU32,
-    started: Instant,
-    records: Mutex<Vec<Record>>,
+    purchases: Purchases,
+}
+
+impl Sale {
+    async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
+        let order = self.plan.burst_order(self.next_buyer.fetch_add(1, Ordering::Relaxed));
+        self.purchases.send(user, &order, 0).await.map(drop)
+    }
 }
 
 /// Runs the sale and the audit, and returns the exit status.
 #[allow(clippy::print_stdout)]
 pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let script = args.script.as_deref().map(Script::read).transpose()?;
-    add_defaults(&mut args.goose, script.is_some())?;
-    args.shop.target = args.shop.target.or(args.goose.host.take());
-    let target = Target::open(&args.shop).await?;
-    let plan = Plan {
+    let thresholds = script.as_ref().map_or(&[][..], |script| &script.thresholds);
+    let mut config = with_users(args.goose, script.as_ref())?;
+    config
+        .threshold
+        .extend(thresholds.iter().filter_map(|threshold| Some(threshold.rule_of_goose()?.to_owned())));
+    // A missed threshold does not end the sale, so that the audit sees all of it.
+    config.no_threshold_abort = true;
+    let mut plan = Plan {
+        charge_strategy: args.charge_strategy.or(script.as_ref().and_then(|script| script.charge_strategy)),
         events: args.events,
         capacity: args.capacity,
         storm: None,
         ..Plan::new(RunId::fresh(), args.strategy)
     };
-    let mut missed = Vec::new();
-    let sale = async || send_buyers(&target.shop, &plan, args.goose, script.as_ref(), &mut missed).await;
-    let report = judge::round(&round::play(&target.shop, &plan, &Progress::default(), sale).await?);
-    let counts = script.iter().flat_map(|script| &script.thresholds);
-    missed.extend(counts.filter_map(|threshold| threshold.missed_by(&report)));
+    if let Some(seconds) = &config.timeout {
+        let timeout = seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        plan.request_timeout = timeout.context("--timeout is a number of seconds")?;
+    }
+    args.shop.target = args.shop.target.or(config.host.take());
+    let target = Target::open(&args.shop).await?;
+    config.host = Some(target.shop.base().to_owned());
 
+    let purchases = Purchases::new(&target.shop, plan.request_timeout);
+    let sale = Arc::new(Sale { plan: plan.clone(), next_buyer: AtomicU32::new(0), purchases });
+    let shared = Arc::clone(&sale);
+    let buy = Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&shared).buy(user))));
+    let mut metrics = GooseMetrics::default();
+    let send_buyers = async || {
+        metrics = attack::run(config, buyer(buy)).await?;
+        let burst = sale.purchases.finish();
+        ensure!(!burst.records.is_empty(), "no buyer has got an answer");
+        Ok(burst)
+    };
+    let report = judge::round(&round::play(&target.shop, &plan, &Progress::default(), send_buyers).await?);
+
+    let failed = metrics.thresholds.iter().filter(|rule| !rule.passed);
+    let mut missed: Vec<_> = failed.map(|rule| format!("{}, it was {}", rule.rule, rule.observed)).collect();
+    missed.extend(thresholds.iter().filter_map(|threshold| threshold.missed_by(&report)));
+    let money = report.charge_strategy.unwrap_or(plan.charge_strategy());
     let strategies = [judge::strategy(args.strategy, vec![report])];
     println!("\n{}", report::table(&strategies));
-    println!("{} events with {} seats each, {}.", args.events, args.capacity, target.name);
+    println!(
+        "{} events with {} seats each, charge strategy {money}, {}.",
+        args.events, args.capacity, target.name
+    );
     for threshold in &missed {
         println!("threshold missed: {threshold}");
     }
     Ok(judge::exit_status(&strategies, !missed.is_empty()))
 }
 
-/// Without a script or goose's own options, 50 users buy for 30 seconds.
-fn add_defaults(config: &mut GooseConfiguration, has_script: bool) -> anyhow::Result<()> {
-    // This field of goose is private.
-    let plan = serde_json::to_value(&*config)?["test_plan"]["steps"].clone();
-    let steps = plan.as_array().into_iter().flatten().filter_map(|step| step[0].as_u64());
-    let users = steps.chain(config.users.map(|users| users as u64)).max().unwrap_or(0);
-    ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
-    if plan.is_null() && !has_script {
+fn buyer(buy: Transaction) -> Scenario {
+    let scenario = scenario!("buyer").register_transaction(buy.set_name("buy a ticket"));
+    scenario.set_wait_time(PAUSE[0], PAUSE[1]).expect("the shorter pause comes first")
+}
+
+/// Sets how many users buy, and when. Without a script or goose's own options, 50 users buy for 30 seconds.
+fn with_users(config: GooseConfiguration, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
+    // The test plan is a private field of goose.
+    let mut fields = serde_json::to_value(config)?;
+    if let Some(script) = script
+        && fields["test_plan"].is_null()
+    {
+        fields["test_plan"] = json!({ "steps": script.steps(), "current": 0 });
+    }
+    let steps: Option<Vec<(usize, u64)>> = serde_json::from_value(fields["test_plan"]["steps"].clone())?;
+    let mut config: GooseConfiguration = serde_json::from_value(fields)?;
+    let users = steps.iter().flatten().map(|(users, _)| *users).chain(config.users).max().unwrap_or(0);
+    ensure!(users <= USERS_MAX as usize, "{users} users are too many: at most {USERS_MAX}");
+    if steps.is_none() {
         config.users.get_or_insert(50);
         if config.iterations.is_none() {
             config.run_time.get_or_insert_with(|| "30s".to_owned());
+            // Otherwise the thresholds would not see the errors that happen while the users arrive.
+            config.no_reset_metrics = true;
         }
         if config.increase_time.is_none() {
             config.increase_rate.get_or_insert_with(|| "10".to_owned());
         }
     }
-    Ok(())
-}
-
-/// Runs goose. Adds the thresholds that goose found missed.
-async fn send_buyers(
-    shop: &Shop,
-    plan: &Plan,
-    mut config: GooseConfiguration,
-    script: Option<&Script>,
-    missed: &mut Vec<String>,
-) -> anyhow::Result<Burst> {
-    // The messages of goose's errors do not contain the reason.
-    let with_reason = |error: GooseError| anyhow::anyhow!("goose: {error:?}");
-    let sale = Arc::new(Sale {
-        shop: shop.clone(),
-        plan: plan.clone(),
-        next_buyer: AtomicU32::new(0),
-        started: Instant::now(),
-        records: Mutex::default(),
-    });
-    config.host = Some(shop.base().to_owned());
-    // A missed threshold does not end the sale, so that the audit sees all of it.
-    config.no_threshold_abort = true;
-    let client = goose::client::GooseClientBuilder::new().without_cookies().timeout(plan.request_timeout);
-    let mut attack = GooseAttack::initialize_with_config(config)
-        .and_then(|attack| attack.set_client_builder_without_cookies(client))
-        .map_err(with_reason)?;
-    if let Some(script) = script {
-        attack = *attack.set_default(GooseDefault::TestPlan, &*script.test_plan()).map_err(with_reason)?;
-        for rule in script.thresholds.iter().filter_map(|threshold| threshold.rule_of_goose()) {
-            attack = *attack.set_default(GooseDefault::Threshold, rule).map_err(with_reason)?;
-        }
-    }
-    let scenario = scenario!("buyer")
-        .register_transaction(buy(Arc::clone(&sale)).set_name("buy a ticket"))
-        .set_wait_time(PAUSE[0], PAUSE[1])
-        .map_err(with_reason)?;
-    match attack.register_scenario(scenario).execute().await {
-        Ok(_) => {}
-        Err(GooseError::ThresholdsFailed { failed, .. }) => {
-            missed.extend(failed.iter().map(|rule| format!("{}, it was {}", rule.rule, rule.observed)));
-        }
-        Err(error) => return Err(with_reason(error)),
-    }
-    let records = std::mem::take(&mut *sale.records.lock().expect("no user panics while it holds the list"));
-    ensure!(!records.is_empty(), "no buyer has got an answer");
-    Ok(Burst { records, wall: sale.started.elapsed() })
-}
-
-fn buy(sale: Arc<Sale>) -> Transaction {
-    Transaction::new(Arc::new(move |user: &mut GooseUser| {
-        let sale = Arc::clone(&sale);
-        Box::pin(async move {
-            let order = sale.plan.burst_order(sale.next_buyer.fetch_add(1, Ordering::Relaxed));
-            let request =
-                sale.shop.fill_in(&order, user.get_request_builder(&GooseMethod::Post, Order::PATH)?);
-            let request = GooseRequest::builder()
-                .method(GooseMethod::Post)
-                .path(Order::PATH)
-                .set_request_builder(request)
-                .build();
-            let sent = Instant::now();
-            let mut response = user.request(request).await?;
-            let answer = Answer::read(response.response).await;
-            // goose counts every status from 400 as a failure, but "sold out" is a good answer.
-            if answer.is_allowed() {
-                user.set_success(&mut response.request)?;
-            }
-            let record = Record::new(&order, 0, sent - sale.started, sent.elapsed(), answer);
-            sale.records.lock().expect("no user panics while it holds the list").push(record);
-            Ok(())
-        })
-    }))
+    Ok(config)
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use buyers::RoundReport;
 use serde::Deserialize;
+use ticketing_types::ChargeStrategy;
 
 /// Most virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;
@@ -24,6 +25,7 @@ const COUNTS: [Count; 4] = [
 #[serde(deny_unknown_fields)]
 pub(crate) struct Script {
     stages: Vec<Stage>,
+    pub(crate) charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
     pub(crate) thresholds: Vec<Threshold>,
 }
@@ -35,16 +37,16 @@ struct Stage {
     target: Users,
 }
 
-/// A time as goose reads it: `90s`, `2m30s`.
+/// Milliseconds, written as `90s` or `2m30s`.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
-struct Time(String);
+struct Time(u64);
 
 impl TryFrom<String> for Time {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
         match goose::util::parse_timespan(&text) {
-            Some(_) => Ok(Self(text)),
+            Some(seconds) => Ok(Self((seconds as u64).saturating_mul(1000))),
             None => Err(format!("`{text}` is not a duration: write `30s` or `2m30s`")),
         }
     }
@@ -129,12 +131,12 @@ impl Script {
         Ok(script)
     }
 
-    /// Returns the stages in the words of goose: `50,10s;50,30s`.
-    pub(crate) fn test_plan(&self) -> String {
-        let steps = self.stages.iter().map(|stage| format!("{},{}", stage.target.0, stage.duration.0));
+    /// Returns the stages as the steps of goose: users, and milliseconds.
+    pub(crate) fn steps(&self) -> Vec<(u64, u64)> {
+        let steps = self.stages.iter().map(|stage| (stage.target.0, stage.duration.0));
         // goose would keep the users of the last step until Ctrl-C.
-        let end = self.stages.last().filter(|stage| stage.target.0 > 0).map(|_| "0,0s".to_owned());
-        steps.chain(end).collect::<Vec<_>>().join(";")
+        let end = self.stages.last().filter(|stage| stage.target.0 > 0).map(|_| (0, 0));
+        steps.chain(end).collect()
     }
 }
 
@@ -150,16 +152,16 @@ mod tests {
     fn the_scripts_of_this_repository_can_be_read() {
         let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).expect("a folder");
         let plans =
-            scripts.map(|file| Script::read(&file.expect("a file").path()).expect("a script").test_plan());
+            scripts.map(|file| Script::read(&file.expect("a file").path()).expect("a script").steps());
         assert!(plans.count() >= 2);
     }
 
     #[test]
     fn stages_become_the_test_plan_of_goose() {
         let script = "stages = [{ duration = '10s', target = 50 }, { duration = '1m', target = 0 }]";
-        assert_eq!(Script::parse(script).expect("a script").test_plan(), "50,10s;0,1m");
+        assert_eq!(Script::parse(script).expect("a script").steps(), [(50, 10_000), (0, 60_000)]);
         let without_end = Script::parse("stages = [{ duration = '10s', target = 50 }]").expect("a script");
-        assert_eq!(without_end.test_plan(), "50,10s;0,0s");
+        assert_eq!(without_end.steps(), [(50, 10_000), (0, 0)]);
     }
 
     #[test]

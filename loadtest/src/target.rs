@@ -24,6 +24,9 @@ const PORTS: [(&str, usize); 7] = [
     ("--lock-peer-ports", 3),
 ];
 
+/// Variables of `last-ticket` that would make the shop differ from its description in the report.
+const NOT_INHERITED: [&str; 5] = ["DATABASE_URL", "LOCK_PASS_ON_MS", "NO_FAULTS", "PHONES", "STRATEGY"];
+
 /// A shop to measure.
 #[derive(Debug)]
 pub struct Target {
@@ -31,13 +34,17 @@ pub struct Target {
     pub shop: Shop,
     /// Its description for reports.
     pub name: String,
-    _started: Option<(Child, TempDir)>,
+    started: Option<(Child, TempDir)>,
 }
 
 impl Target {
     /// Connects to the running shop that the flags name. Without one, starts the program beside this one.
     pub async fn open(args: &ShopArgs) -> anyhow::Result<Self> {
         if let Some(url) = &args.target {
+            anyhow::ensure!(
+                args.lock_pass_on.is_none(),
+                "--lock-pass-on-ms cannot change a running shop: start that shop with this flag"
+            );
             return Self::connect(args, url, format!("the shop at {url}"), None);
         }
         let program = std::env::current_exe()?.with_file_name("last-ticket");
@@ -55,6 +62,11 @@ impl Target {
         let files = tempfile::tempdir().context("cannot create a folder for the shop's files")?;
         let mut command = Command::new(program);
         command.arg("--data-dir").arg(files.path());
+        for name in NOT_INHERITED {
+            command.env_remove(name);
+        }
+        // A variable, because a version without this setting would refuse the flag.
+        command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
         let ports = service_kit::free_ports(PORTS.iter().map(|(_, count)| count).sum())?;
         let mut free = ports.iter().map(u16::to_string);
         for (flag, count) in PORTS {
@@ -93,7 +105,20 @@ impl Target {
         // Read on: the program would fail if its output were closed.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
         let database = if args.database_url.is_some() { "PostgreSQL" } else { "SQLite" };
-        Self::connect(args, &url, format!("a new shop on {database}"), Some((process, files)))
+        let passing = match args.lock_pass_on.map(|time| time.as_millis()) {
+            None => String::new(),
+            Some(0) => " that does not pass locks on".to_owned(),
+            Some(ms) => format!(" that passes a lock on for {ms} ms"),
+        };
+        Self::connect(args, &url, format!("a new shop on {database}{passing}"), Some((process, files)))
+    }
+
+    /// Returns the most memory that a started shop has had in RAM, in megabytes. Only Linux reports it.
+    pub(crate) fn peak_memory_mb(&self) -> Option<f64> {
+        let process = self.started.as_ref()?.0.id()?;
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"))?;
+        Some(kib.trim().parse::<f64>().ok()? * 1024.0 / 1e6)
     }
 
     fn connect(
@@ -103,6 +128,6 @@ impl Target {
         started: Option<(Child, TempDir)>,
     ) -> anyhow::Result<Self> {
         let shop = Shop::new(url)?.authorized(args.presenter.authorization()?);
-        Ok(Self { shop, name, _started: started })
+        Ok(Self { shop, name, started })
     }
 }

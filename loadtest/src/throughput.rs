@@ -3,35 +3,27 @@
 //! The programs are measured in alternating rounds, so a machine that becomes slower affects both. The clients only use the
 //! public API, so older versions can be measured as well.
 
-use std::time::{Duration, Instant};
+mod measure;
 
-use buyers::{Answer, Order, Shop};
-use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+
+use buyers::stats::median;
 use service_kit::Machine;
-use ticketing_types::billing::Card;
-use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
+use ticketing_types::Strategy;
 
+use self::measure::{Figure, Run};
 use crate::cli::ThroughputArgs;
 use crate::target::Target;
+use crate::{attack, report};
 
-const STRATEGIES: [Strategy; 2] = [Strategy::Atomic, Strategy::Raft];
-/// More seats than a measurement can sell.
-const ENOUGH_SEATS: u32 = 1_000_000;
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The exit status if requests got no answer.
+const EXIT_UNKNOWN: u8 = 2;
 
 /// A program, and its results so far.
 struct Contender {
     name: &'static str,
     target: Target,
-    /// By strategy and round.
-    figures: [Vec<Figures>; STRATEGIES.len()],
-}
-
-/// One strategy in one round.
-struct Figures {
-    sales_per_s: f64,
-    sold_out_per_s: f64,
-    lone_purchase_ms: f64,
+    figures: BTreeMap<(Strategy, Figure), Vec<f64>>,
 }
 
 /// Measures, and prints the medians.
@@ -41,149 +33,104 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     if let Some(program) = &args.against {
         contenders.push(Contender::new("against", Target::start(&args.shop, program).await?));
     }
-    for round in 0..args.rounds {
-        for turn in 0..contenders.len() {
-            let at = (round as usize + turn) % contenders.len();
-            contenders[at].measure(args, round).await?;
+    for round in 0..args.rounds as usize {
+        for &strategy in args.strategies.iter().cycle().skip(round).take(args.strategies.len()) {
+            for turn in 0..contenders.len() {
+                let at = (round + turn) % contenders.len();
+                attack::until_ctrl_c(contenders[at].measure(args, strategy, round)).await?;
+            }
         }
     }
-    println!("{}", table(&contenders));
-    println!("\n{} clients, {} rounds, medians. {}.", args.clients, args.rounds, Machine::describe());
-    Ok(0)
+    println!(
+        "{}\n{}",
+        table(&args.strategies, &contenders),
+        settings(args, &contenders[0].target).trim_end()
+    );
+    let mut figures = contenders.iter().flat_map(|contender| contender.figures.keys());
+    Ok(if figures.any(|(_, figure)| *figure == Figure::Unanswered) { EXIT_UNKNOWN } else { 0 })
 }
 
 impl Contender {
     fn new(name: &'static str, target: Target) -> Self {
-        Self { name, target, figures: Default::default() }
+        Self { name, target, figures: BTreeMap::new() }
     }
 
     #[allow(clippy::print_stderr)]
-    async fn measure(&mut self, args: &ThroughputArgs, round: u32) -> anyhow::Result<()> {
-        for (strategy, figures) in STRATEGIES.into_iter().zip(&mut self.figures) {
-            let run =
-                Run { shop: &self.target.shop, strategy, time: Duration::from_secs(args.seconds.into()) };
-            let event = run.event("many", round, ENOUGH_SEATS).await?;
-            let lone = run.purchases(&event, 1, Answer::is_completed).await;
-            let sales_per_s = run.purchases(&event, args.clients, Answer::is_completed).await.per_s();
-            let event = run.event("one", round, 1).await?;
-            run.buy(&event, 0, 0).await;
-            let sold_out = |answer: &Answer| answer.slug.as_deref() == Some("sold-out");
-            let sold_out_per_s = run.purchases(&event, args.clients, sold_out).await.per_s();
-            let lone_purchase_ms = buyers::stats::median(lone.latencies_ms);
-            eprintln!(
-                "round {}/{} {:<8} {:<7} {sales_per_s:5.0} sales/s {sold_out_per_s:5.0} sold out/s \
-                 {lone_purchase_ms:5.1} ms",
-                round + 1,
-                args.rounds,
-                self.name,
-                strategy.name(),
-            );
-            figures.push(Figures { sales_per_s, sold_out_per_s, lone_purchase_ms });
+    async fn measure(
+        &mut self,
+        args: &ThroughputArgs,
+        strategy: Strategy,
+        round: usize,
+    ) -> anyhow::Result<()> {
+        for &measurement in &args.measure {
+            let figures = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
+            if let Some((figure, value)) = figures.first() {
+                let (name, strategy) = (self.name, strategy.name());
+                eprintln!(
+                    "round {}/{} {name:<8} {strategy:<13} {value:7.1}  {}",
+                    round + 1,
+                    args.rounds,
+                    figure.name()
+                );
+            }
+            for (figure, value) in figures {
+                self.figures.entry((strategy, figure)).or_default().push(value);
+            }
         }
         Ok(())
     }
 
-    fn median(&self, strategy: usize, of: fn(&Figures) -> f64) -> f64 {
-        buyers::stats::median(self.figures[strategy].iter().map(of))
+    /// Returns the median of the rounds. Errors are added up, because a median would hide them.
+    fn result(&self, strategy: Strategy, figure: Figure) -> Option<f64> {
+        let values = self.figures.get(&(strategy, figure))?.iter().copied();
+        let is_error = matches!(figure, Figure::Unavailable | Figure::Unexpected | Figure::Unanswered);
+        Some(if is_error { values.sum() } else { median(values) })
     }
 }
-
-/// Clients that all send the same requests for a while.
-struct Run<'a> {
-    shop: &'a Shop,
-    strategy: Strategy,
-    time: Duration,
-}
-
-struct Answered {
-    latencies_ms: Vec<f64>,
-    took: Duration,
-}
-
-impl Answered {
-    fn per_s(&self) -> f64 {
-        self.latencies_ms.len() as f64 / self.took.as_secs_f64()
-    }
-}
-
-impl Run<'_> {
-    async fn event(&self, kind: &str, round: u32, capacity: u32) -> anyhow::Result<EventId> {
-        let id = format!("{kind}-{}-{}-{round}", self.strategy, std::process::id());
-        let id = EventId::parse(id).map_err(|invalid| anyhow::anyhow!("{invalid}"))?;
-        self.shop.create_event(&id, "Throughput", capacity).await?;
-        Ok(id)
-    }
-
-    /// Sends one purchase after the other from each client, and counts the expected answers.
-    #[allow(clippy::print_stderr)]
-    async fn purchases(&self, event: &EventId, clients: u32, is_wanted: fn(&Answer) -> bool) -> Answered {
-        let begun = Instant::now();
-        let clients = (1..=clients).map(|client| async move {
-            let mut latencies_ms = Vec::new();
-            for number in 0.. {
-                let sent = Instant::now();
-                if sent - begun >= self.time {
-                    break;
-                }
-                let answer = self.buy(event, client, number).await;
-                if is_wanted(&answer) {
-                    latencies_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
-                } else {
-                    eprintln!("not counted: {}", answer.label());
-                }
-            }
-            latencies_ms
-        });
-        let latencies_ms = join_all(clients).await.concat();
-        Answered { latencies_ms, took: begun.elapsed() }
-    }
-
-    async fn buy(&self, event: &EventId, client: u32, number: u32) -> Answer {
-        let quantity = Quantity::try_from(1).expect("1 is a quantity");
-        let line = Line { event_id: event.clone(), quantity };
-        let order = Order {
-            group: "throughput",
-            index: client,
-            idempotency_key: format!("{event}-{client}-{number}"),
-            buyer: Buyer::parse(format!("buyer-{client}-{number}")).expect("a valid name"),
-            items: Cart::try_from(vec![line]).expect("one line"),
-            card: Card::CardOk,
-            strategy: self.strategy,
-            payment_key: None,
-            fault: None,
-        };
-        self.shop.buy(&order, REQUEST_TIMEOUT).await
-    }
-}
-
-type Row = (&'static str, fn(&Figures) -> f64, usize);
 
 /// Returns the table, with one line per strategy and figure.
-fn table(contenders: &[Contender]) -> String {
-    const ROWS: [Row; 3] = [
-        ("sales per second", |figures| figures.sales_per_s, 0),
-        ("\"sold out\" per second", |figures| figures.sold_out_per_s, 0),
-        ("one purchase, ms", |figures| figures.lone_purchase_ms, 1),
-    ];
-    let mut lines = vec![format!("{:<31}", "")];
-    for contender in contenders {
-        lines[0] += &format!("{:>9}", contender.name);
-    }
-    if contenders.len() == 2 {
-        lines[0] += "    ratio";
-    }
-    for (at, strategy) in STRATEGIES.iter().enumerate() {
-        for (name, of, decimals) in ROWS {
-            let medians: Vec<f64> = contenders.iter().map(|contender| contender.median(at, of)).collect();
-            let mut line = format!("{:<8}{name:<23}", strategy.name());
-            for median in &medians {
-                line += &format!("{median:>9.decimals$}");
-            }
-            if let [this, against] = medians[..] {
-                line += &format!("{:>7.2} ×", this / against);
-            }
-            lines.push(line);
+fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
+    let mut text = " ".repeat(46);
+    text.extend(contenders.iter().map(|contender| format!("{:>9}", contender.name)));
+    text += if contenders.len() == 2 { "    ratio\n" } else { "\n" };
+    let rows: BTreeSet<_> =
+        contenders.iter().flat_map(|contender| contender.figures.keys().copied()).collect();
+    for &strategy in strategies {
+        for &(_, figure) in rows.iter().filter(|row| row.0 == strategy) {
+            let values: Vec<_> =
+                contenders.iter().map(|contender| contender.result(strategy, figure)).collect();
+            text += &line(strategy.name(), &figure.name(), &values, figure.decimals());
         }
     }
-    lines.join("\n")
+    let memory: Vec<_> = contenders.iter().map(|contender| contender.target.peak_memory_mb()).collect();
+    text + &line("", "peak memory, MB", &memory, 0)
+}
+
+fn line(strategy: &str, figure: &str, values: &[Option<f64>], decimals: usize) -> String {
+    let mut line = format!("{strategy:<14}{figure:<32}");
+    for value in values {
+        line += &value.map_or(format!("{:>9}", "–"), |value| format!("{value:>9.decimals$}"));
+    }
+    if let [Some(this), Some(against)] = *values
+        && against > 0.0
+    {
+        line += &format!("{:>7.2} ×", this / against);
+    }
+    line + "\n"
+}
+
+fn settings(args: &ThroughputArgs, target: &Target) -> String {
+    let money = args.strategies.iter().map(|strategy| {
+        format!("{} with {strategy}", args.charge_strategy.unwrap_or(strategy.default_charge_strategy()))
+    });
+    let text = format!(
+        "{} clients, events: {}, medians of {} rounds. This: {}, charge strategy {}. {}.",
+        args.clients,
+        args.events,
+        args.rounds,
+        target.name,
+        money.collect::<Vec<_>>().join(", "),
+        Machine::describe()
+    );
+    report::wrap(&text, 0)
 }

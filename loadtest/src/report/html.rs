@@ -2,7 +2,7 @@
 
 use buyers::{StrategyReport, StrategyVerdict};
 
-use super::{Comparison, Timeline};
+use super::{Comparison, ExperimentReport, SideReport, Timeline};
 
 /// Sales in the picture of a round. More would be too thin to see.
 const SALES_SHOWN: usize = 40;
@@ -38,19 +38,19 @@ pub(super) fn page(comparison: &Comparison) -> String {
     });
     let charts = [
         chart(
-            "Tickets sold",
+            "The last tickets: how many were sold",
             "The worst round of each strategy.",
             &["a seat each", "no seat left"],
             sold.collect(),
         ),
         chart(
-            "The price of the lock",
-            "Milliseconds per purchase. A buyer waits while others hold the lock.",
+            "The price of inventory's lock",
+            "Milliseconds per critical section. A buyer waits while others hold the lock.",
             &["waiting", "holding", "releasing"],
             price.collect(),
         ),
         chart(
-            "Time until the answer",
+            "Time until a ticket or a refusal",
             "All buyers send at the same moment, so most of this time is spent in queues.",
             &["half of the buyers", "95 of 100", "99 of 100"],
             latency.collect(),
@@ -59,11 +59,11 @@ pub(super) fn page(comparison: &Comparison) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" \
          content=\"width=device-width\"><title>Last Ticket: strategies side by side</title>\n<style>{}</style>\n\
-         <h1>Strategies side by side</h1>\n<p>{}</p>\n<ul class=\"verdicts\">{}</ul>\n{}{}\n\
+         <h1>Strategies side by side</h1>\n<p>{}</p>\n{}{}{}\n\
          <footer>{}. Version {}. All numbers are in report.json.</footer></html>\n",
         include_str!("style.css"),
         escape(&comparison.settings),
-        comparison.strategies.iter().map(verdict).collect::<String>(),
+        comparison.experiments.iter().map(experiment).collect::<String>(),
         charts.concat(),
         comparison.timelines.iter().filter(|t| !t.sales.is_empty()).map(timeline).collect::<String>(),
         escape(&comparison.machine.to_string()),
@@ -71,7 +71,16 @@ pub(super) fn page(comparison: &Comparison) -> String {
     )
 }
 
-fn verdict(report: &StrategyReport) -> String {
+fn experiment(report: &ExperimentReport) -> String {
+    format!(
+        "<h2>{}</h2><p>{}</p>\n<ul class=\"verdicts\">{}</ul>\n",
+        report.name.title(),
+        escape(&report.description()),
+        report.sides.iter().map(verdict).collect::<String>()
+    )
+}
+
+fn verdict(SideReport { setting, result: report }: &SideReport) -> String {
     let class = match report.verdict {
         StrategyVerdict::Pass => "good",
         StrategyVerdict::Fail | StrategyVerdict::RaceReproduced => "bad",
@@ -80,7 +89,7 @@ fn verdict(report: &StrategyReport) -> String {
     format!(
         "<li><b class=\"{class}\">{}</b> <strong>{}</strong> <span>{}</span></li>\n",
         report.verdict,
-        report.name,
+        setting,
         escape(&report.reason)
     )
 }

@@ -1,65 +1,99 @@
 //! The comparison as text that fits a terminal with 100 columns.
 
-use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use buyers::stats::median;
+use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
 use ticketing_types::Strategy;
+
+use super::ExperimentReport;
+use crate::experiment::Experiment;
 
 /// The width of the terminal.
 const WIDTH: usize = 100;
 
-type Cells<'a> = [&'a str; 10];
+/// A column of counts: its head, its width, and its number in a round.
+type Count = (&'static str, usize, fn(&RoundReport) -> i64);
 
-fn line(cells: Cells<'_>) -> String {
-    let [verdict, strategy, sold, oversold, sale, storm, per_s, wait, hold, release] = cells;
-    format!(
-        "{verdict:<19}  {strategy:<13}  {sold:>8}  {oversold:>8}  {sale:>5}  {storm:>5}  {per_s:>7}  {wait:>5}  {hold:>5}  \
-         {release:>7}\n"
-    )
+const COUNTS: [Count; 6] = [
+    ("sold", 9, |round| round.sold),
+    ("oversold", 9, |round| round.oversold),
+    ("charged twice", 14, |round| {
+        round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged)
+    }),
+    ("\"sold out\"", 11, |round| round.sold_out),
+    ("503", 8, |round| round.unavailable),
+    ("unserved", 9, |round| round.unserved),
+];
+
+/// Returns the title of an experiment, what differs between its sides, and their results.
+pub fn experiment(report: &ExperimentReport) -> String {
+    let sides: Vec<_> = report.sides.iter().map(|side| (side.setting, &side.result)).collect();
+    let results = match report.name {
+        Experiment::LastTickets => {
+            table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
+        }
+        Experiment::DoubleClick | Experiment::DeliveredTwice => counts("lock", &sides),
+        Experiment::LostReply => counts("payment key", &sides),
+    };
+    format!("{}\n{}\n{results}", report.name.title(), wrap(&report.description(), 0))
 }
 
-/// Returns one line per strategy, the reasons of the verdicts, and the speed of `raft` compared with the others.
+/// Returns the counts of each strategy, the reasons of the verdicts, and the speeds.
 pub fn table(strategies: &[StrategyReport]) -> String {
-    // "charged twice" stands above two columns.
-    let mut text = format!("{:>68}  {:>7}  {:>5}  {:>5}\n", "charged twice", "buyers", "lock,", "ms");
-    text += &line([
-        "verdict", "strategy", "sold", "oversold", "sale", "storm", "/second", "wait", "hold", "release",
-    ]);
-    text += &format!("{}\n", "─".repeat(WIDTH));
-    for report in strategies {
+    let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
+    format!("{}\n{}{}", counts("strategy", &sides), speeds(strategies), ratios(strategies))
+}
+
+fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
+    let heads = COUNTS.map(|(head, width, _)| format!(" {head:>width$}")).concat();
+    let mut text = format!("{:<19}  {setting:<13}{heads}\n{}\n", "verdict", "─".repeat(WIDTH));
+    let mut reasons = String::new();
+    for (name, report) in sides {
+        let start = format!("{:<19}  {name:<13}", report.verdict.name());
         if report.verdict == StrategyVerdict::Skipped {
-            let name = report.name.name();
-            text += &wrap(&format!("{:<19}  {name:<13}  {}", "skipped", report.reason), 36);
+            text += &wrap(&format!("{start}  {}", report.reason), 36);
             continue;
         }
-        let range = |of: fn(&RoundReport) -> i64| {
-            let values = || report.rounds.iter().map(of);
-            match (values().min().unwrap_or(0), values().max().unwrap_or(0)) {
-                (min, max) if min == max => min.to_string(),
-                (min, max) => format!("{min}–{max}"),
-            }
-        };
-        let price = |of: fn(&buyers::LockPrice) -> f64| match report.medians.lock_price.as_ref().map(of) {
+        let cells = COUNTS.map(|(_, width, of)| format!(" {:>width$}", range(&report.rounds, of)));
+        text += &format!("{start}{}\n", cells.concat());
+        reasons += &wrap(&format!("{name}: {}", report.reason), 2);
+    }
+    format!("{text}\n{reasons}")
+}
+
+fn range(rounds: &[RoundReport], of: fn(&RoundReport) -> i64) -> String {
+    let values = || rounds.iter().map(of);
+    match (values().min().unwrap_or(0), values().max().unwrap_or(0)) {
+        (min, max) if min == max => min.to_string(),
+        (min, max) => format!("{min}–{max}"),
+    }
+}
+
+fn speeds(strategies: &[StrategyReport]) -> String {
+    let line = |[strategy, served, grants, wait, hold, release]: [&str; 6]| {
+        format!("{strategy:<13} {served:>16} {grants:>36} {wait:>9} {hold:>9} {release:>12}\n")
+    };
+    let grants = "inventory's lock: grants per sale";
+    let mut text = line(["strategy", "buyers served/s", grants, "wait, ms", "hold, ms", "release, ms"]);
+    text += &format!("{}\n", "─".repeat(WIDTH));
+    for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
+        let price = |of: fn(&LockPrice) -> f64| match report.medians.lock_price.as_ref().map(of) {
             Some(ms) if ms >= 100.0 => format!("{ms:.0}"),
             Some(ms) => format!("{ms:.1}"),
             None => "–".to_owned(),
         };
+        let grants = report.rounds.iter().filter_map(|round| round.grants_per_sale.get("inventory"));
+        let grants: Vec<f64> = grants.copied().collect();
+        let grants = if grants.is_empty() { "–".to_owned() } else { format!("{:.2}", median(grants)) };
         text += &line([
-            report.verdict.name(),
             report.name.name(),
-            &range(|round| round.sold),
-            &range(|round| round.oversold),
-            &range(|round| round.double_charged),
-            &range(|round| round.storm.as_ref().map_or(0, |storm| storm.double_charged)),
             &format!("{:.0}", report.medians.purchases_per_s),
+            &grants,
             &price(|price| price.waiting),
             &price(|price| price.holding),
             &price(|price| price.releasing),
         ]);
     }
-    text.push('\n');
-    for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
-        text += &wrap(&format!("{}: {}", report.name, report.reason), 2);
-    }
-    text + &ratios(strategies)
+    text
 }
 
 /// Compares the buyers per second of `raft` with those of the other strategies that keep their promises.
@@ -104,7 +138,7 @@ mod tests {
             "oversold in 10 of 10 rounds (median 900), and some more words that do not fit one line of text";
         let medians = buyers::Medians {
             purchases_per_s,
-            lock_price: Some(buyers::LockPrice { waiting: 1234.5, holding: 12.34, releasing: 0.81 }),
+            lock_price: Some(buyers::LockPrice { waiting: 1234.4, holding: 12.34, releasing: 0.81 }),
             ..buyers::Medians::default()
         };
         let verdict = StrategyVerdict::RaceNotReproduced;
@@ -119,10 +153,7 @@ mod tests {
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
         assert!(table.contains("\nrace not reproduced  raft-unfenced         0 "), "{table}");
-        assert!(
-            table.contains(" 1234   12.3      0.8\n") || table.contains(" 1235   12.3      0.8\n"),
-            "{table}"
-        );
+        assert!(table.contains(" 1234      12.3          0.8\n"), "{table}");
         assert!(table.contains("\nskipped              raft           this shop has no Redis"), "{table}");
     }
 

@@ -5,26 +5,41 @@
 #[allow(dead_code, reason = "the tests of `buyers` need more defects")]
 mod toy;
 
+mod figures;
+
 use std::path::Path;
 use std::process::Output;
 
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
 
-/// Runs `loadtest` with these words, and with a folder for its reports.
-async fn loadtest(words: &str, out: &Path) -> (Option<i32>, String) {
+/// `loadtest` with these words, and with a folder for its reports.
+fn command(words: &str, out: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_loadtest"));
     command.args(words.split(' ')).env("LOADTEST_OUT", out).current_dir(out).kill_on_drop(true);
+    command
+}
+
+async fn loadtest(words: &str, out: &Path) -> (Option<i32>, String) {
+    run(&mut command(words, out)).await
+}
+
+fn report(out: &Path) -> serde_json::Value {
+    serde_json::from_slice(&std::fs::read(out.join("report.json")).unwrap()).unwrap()
+}
+
+/// Returns the exit status, and all that the program has printed.
+async fn run(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().await.unwrap();
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    eprintln!("loadtest {words}\n{text}");
+    eprintln!("{command:?}\n{text}");
     (status.code(), text)
 }
 
 async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
     let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
     let words = format!(
-        "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --target {}",
+        "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0 --target {}",
         toy.base()
     );
     loadtest(&words, out.path()).await
@@ -33,13 +48,19 @@ async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
     let out = tempfile::tempdir().unwrap();
-    let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 2 --widen-ms 1";
-    let (status, text) = loadtest(words, out.path()).await;
+    let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 1";
+    // The shop could not start if it used this variable.
+    let (status, text) = run(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(0));
     assert!(text.contains("\nrace reproduced      none "), "a shop without a guard oversells");
     assert!(text.contains("\npass                 raft                 10         0 "), "{text}");
-    let report: serde_json::Value =
-        serde_json::from_slice(&std::fs::read(out.path().join("report.json")).unwrap()).unwrap();
+    let report = report(out.path());
+    assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
+    for (at, collides) in [true, false, false].into_iter().enumerate() {
+        let sales = report["timelines"][at]["sales"].as_array().unwrap();
+        assert_eq!(sales.iter().any(|sale| sale["collides"] == true), collides, "strategy {at}");
+    }
+    assert!(report["strategies"][0]["medians"]["lock_price"].is_null(), "none holds no lock");
     assert!(report["strategies"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();

@@ -8,9 +8,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::inventory::Ticket;
-use ticketing_types::{PurchaseId, header};
+use ticketing_types::{ChargeStrategy, PurchaseId, header};
 
 use crate::Order;
+
+/// Shortest and longest pause before a retry, whatever `Retry-After` says.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The answer to one request.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -27,6 +31,8 @@ pub struct Answer {
     pub purchase_status: Option<PurchaseStatus>,
     /// The tickets.
     pub tickets: Vec<Ticket>,
+    /// How the shop has protected the money.
+    pub charge_strategy: Option<ChargeStrategy>,
     /// How long the parts of the purchase took.
     pub timings: Option<PurchaseTimings>,
     /// `Idempotent-Replayed: true`: the stored answer to an earlier request.
@@ -48,6 +54,7 @@ struct Body {
     purchase_status: Option<serde_json::Value>,
     #[serde(default)]
     tickets: Vec<Ticket>,
+    charge_strategy: Option<ChargeStrategy>,
     timings: Option<PurchaseTimings>,
 }
 
@@ -78,6 +85,7 @@ impl Answer {
             answer.purchase_status =
                 body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
             answer.tickets = body.tickets;
+            answer.charge_strategy = body.charge_strategy;
             answer.timings = body.timings;
         }
         answer
@@ -107,6 +115,17 @@ impl Answer {
     /// Whether the purchase has tickets.
     pub fn is_completed(&self) -> bool {
         self.status == Some(201)
+    }
+
+    /// Whether the purchase was refused because no seat is left.
+    pub fn is_sold_out(&self) -> bool {
+        self.is_slug("sold-out")
+    }
+
+    /// Returns the pause before the same request is sent again, or `None` if a retry would get the same answer.
+    pub fn retry_pause(&self) -> Option<Duration> {
+        let is_open = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
+        is_open.then(|| self.retry_after_s.map_or(PAUSE_MIN, Duration::from_secs).clamp(PAUSE_MIN, PAUSE_MAX))
     }
 
     fn is_slug(&self, slug: &str) -> bool {
@@ -168,6 +187,11 @@ impl Record {
             latency_ms: latency.as_secs_f64() * 1000.0,
             answer,
         }
+    }
+
+    /// Returns when the answer came, in milliseconds after the first request.
+    pub fn answered_ms(&self) -> f64 {
+        self.sent_ms + self.latency_ms
     }
 }
 

@@ -1,5 +1,6 @@
 //! The burst: all buyers prepare their purchase, wait for each other, and send it at the same moment.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -11,19 +12,41 @@ use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
 /// The result of a burst.
 #[derive(Debug, Clone, Default)]
 pub struct Burst {
-    /// One record per buyer.
+    /// One record per request.
     pub records: Vec<Record>,
     /// From the first request to the last response.
     pub wall: Duration,
 }
 
-/// Releases the buyers of the plan at the same moment. Each sends one purchase.
+impl Burst {
+    /// Creates the result of a burst that ended with its last response.
+    pub fn of(records: Vec<Record>) -> Self {
+        let last_ms = records.iter().map(Record::answered_ms).fold(0.0, f64::max);
+        Self { records, wall: Duration::from_secs_f64(last_ms / 1000.0) }
+    }
+
+    /// Returns, by the number of the buyer, the milliseconds from the first request to a ticket or a refusal. `None` for
+    /// a buyer who got neither, and so was not served.
+    pub fn served_after_ms(&self) -> BTreeMap<u32, Option<f64>> {
+        let mut by_buyer: BTreeMap<u32, Vec<&Record>> = BTreeMap::new();
+        for record in &self.records {
+            by_buyer.entry(record.index).or_default().push(record);
+        }
+        let served_after = |requests: &[&Record]| {
+            let sent_ms = requests.iter().map(|record| record.sent_ms).reduce(f64::min)?;
+            let finals = requests.iter().filter(|record| record.answer.is_final());
+            finals.map(|record| record.answered_ms() - sent_ms).reduce(f64::min)
+        };
+        by_buyer.into_iter().map(|(buyer, requests)| (buyer, served_after(&requests))).collect()
+    }
+}
+
+/// Releases the buyers of the plan at the same moment. They do not retry.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Burst {
-    progress.enter(Phase::Burst, u64::from(plan.buyers));
-    let buyers = (0..plan.buyers).map(|index| once(shop, plan.burst_order(index), 0, plan.request_timeout));
-    let records = all_at_once(buyers.collect(), progress).await;
-    let last_ms = records.iter().map(|record| record.sent_ms + record.latency_ms).fold(0.0, f64::max);
-    Burst { records, wall: Duration::from_secs_f64(last_ms / 1000.0) }
+    let orders = plan.burst_orders();
+    progress.enter(Phase::Burst, orders.len() as u64);
+    let buyers = orders.into_iter().map(|order| once(shop, order, 0, plan.request_timeout));
+    Burst::of(all_at_once(buyers.collect(), progress).await)
 }
 
 /// One request and what came of it.

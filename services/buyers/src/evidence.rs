@@ -1,8 +1,9 @@
 //! Collects everything that a round is judged by, so that the judge needs no network.
 
+use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::AuditReport;
 
-use crate::{Burst, LockPrice, Phase, Plan, Progress, Record, Shop};
+use crate::{Burst, LockPrice, LockUse, Phase, Plan, Progress, Record, Shop};
 
 /// Whether the completed purchases that buyers saw still exist.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct Evidence {
     pub burst: Burst,
     /// The price of the lock during the burst, if inventory's counters could be read.
     pub lock_price: Option<LockPrice>,
+    /// What the services have counted during the burst.
+    pub lock_use: LockUse,
     /// The answers of the retry storm.
     pub storm: Vec<Record>,
     /// Whether all purchases and holds ended in time.
@@ -37,6 +40,18 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// Returns how the money was really protected. A shop names this in each sale. An older one does not, and ignores the
+    /// charge strategy of the plan.
+    pub fn charge_strategy(&self) -> ChargeStrategy {
+        let sale = self.burst.records.iter().find(|record| record.answer.is_completed());
+        match sale.map(|sale| sale.answer.charge_strategy) {
+            Some(Some(named)) => named,
+            Some(None) if self.plan.strategy.has_unique_index() => ChargeStrategy::Unique,
+            Some(None) => self.plan.strategy.default_charge_strategy(),
+            None => self.plan.charge_strategy(),
+        }
+    }
+
     /// Waits until all purchases have ended, reads the audits, and reads every completed purchase again.
     pub async fn gather(
         shop: &Shop,
@@ -59,6 +74,16 @@ impl Evidence {
         let completed = all.iter().filter(|r| r.answer.is_completed()).count();
         progress.enter(Phase::Checking, completed as u64);
         let kept = shop.check_kept(&all).await;
-        Self { plan: plan.clone(), burst, lock_price, storm, at_rest, audits, storm_audit, kept }
+        Self {
+            plan: plan.clone(),
+            burst,
+            lock_price,
+            lock_use: LockUse::default(),
+            storm,
+            at_rest,
+            audits,
+            storm_audit,
+            kept,
+        }
     }
 }

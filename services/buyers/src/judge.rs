@@ -1,31 +1,28 @@
 //! Judges a round. Pure: records and audits in, verdicts and sentences out.
 //!
-//! A strategy is judged by what it promises. `raft`, `atomic` and `optimistic` promise all of I1 to I10, and one broken
-//! promise is a *fail*. `none`, `process` and `raft-unfenced` promise nothing: if something goes wrong, the race is
-//! *reproduced*; if not, it is *not reproduced*, but never a *pass*. With `Payment-Key: fresh` a guarded strategy only
-//! answers for the stock, not for the money: a lock prevents two charges at the same time, not a second charge later.
+//! A round is judged by what its settings promise: see `promises`.
 //!
 //! Only buyers can check I9 (no answer that contention must not cause), and that every 201 is still true.
 
+mod promises;
 mod words;
 
 use std::collections::BTreeMap;
 
+use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Invariant, Verdict};
-use ticketing_types::{PaymentKey, Strategy};
 
 use self::words::{reason_of_round, reason_of_strategy};
 use crate::stats::{Percentiles, median};
 use crate::{
-    Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict, storm,
+    Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict,
+    storm,
 };
 
 /// The check that every completed purchase still exists.
 pub const SEEN_201: &str = "seen_201";
 /// The check that each key has one answer.
 pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
-/// The promises about money, which do not apply with fresh payment keys.
-const MONEY: [&str; 3] = ["I3", "I4", "I5"];
 /// The promises that the audit checks.
 const AUDITED: [&str; 9] = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"];
 
@@ -34,19 +31,26 @@ pub fn round(evidence: &Evidence) -> RoundReport {
     let Evidence { plan, burst, .. } = evidence;
     let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
     let storm = plan.storm.map(|_| storm_report(evidence));
-    let wrong_duplicates = storm.as_ref().map_or(0, |s| s.wrong_duplicates);
-    let checks = checks(evidence, wrong_duplicates);
+    let checks = checks(evidence);
+    let verdict = checks.iter().map(|(name, check)| promises::verdict(evidence, name, check)).max();
     let seconds = burst.wall.as_secs_f64();
-    let answered = burst.records.iter().filter(|r| !r.answer.is_silent()).count();
+    let count = |is: fn(&Answer) -> bool| burst.records.iter().filter(|r| is(&r.answer)).count() as i64;
+    let buyers = burst.served_after_ms();
+    let served = buyers.values().flatten().count();
     let mut report = RoundReport {
         seed: plan.seed,
         event_id: plan.event_id(0),
         strategy: plan.strategy,
+        charge_strategy: Some(evidence.charge_strategy()),
         payment_key: plan.payment_key(),
         fault: plan.fault.as_ref().map(ToString::to_string),
         capacity: i64::from(plan.capacity) * i64::from(plan.events),
-        buyers: burst.records.len() as i64,
+        buyers: buyers.len() as i64,
         sold: sum(|a| a.sold),
+        sold_out: count(Answer::is_sold_out),
+        unavailable: count(|answer| answer.status == Some(503)),
+        unserved: (buyers.len() - served) as i64,
+        goose_requests: None,
         oversold: sum(|a| a.oversold),
         undersold: sum(|a| a.undersold),
         double_charged: sum(|a| a.double_charged),
@@ -54,19 +58,19 @@ pub fn round(evidence: &Evidence) -> RoundReport {
         ticket_without_charge: sum(|a| a.ticket_without_charge),
         outcomes: outcomes(&burst.records),
         wall_ms: seconds * 1000.0,
-        purchases_per_s: if seconds > 0.0 { answered as f64 / seconds } else { 0.0 },
-        latency_ms: Percentiles::of(burst.records.iter().map(|r| r.latency_ms)),
+        purchases_per_s: if seconds > 0.0 { served as f64 / seconds } else { 0.0 },
+        latency_ms: Percentiles::of(buyers.into_values().flatten()),
         lock_wait_ms: Percentiles::of(
             burst.records.iter().filter_map(|r| r.answer.timings).map(|t| t.lock_wait_ms),
         ),
         lock_price: evidence.lock_price,
+        grants_per_sale: evidence.lock_use.grants_per_sale(sum(|a| a.sold).unsigned_abs()),
         storm,
         lost_201: evidence.kept.lost.len() as i64,
         checks,
-        verdict: StrategyVerdict::Unknown,
+        verdict: verdict.unwrap_or(StrategyVerdict::Unknown),
         reason: String::new(),
     };
-    report.verdict = verdict_of_round(&report);
     report.reason = reason_of_round(&report);
     report
 }
@@ -119,7 +123,7 @@ fn storm_report(evidence: &Evidence) -> StormReport {
     }
 }
 
-fn checks(evidence: &Evidence, wrong_duplicates: i64) -> BTreeMap<String, Invariant> {
+fn checks(evidence: &Evidence) -> BTreeMap<String, Invariant> {
     let mut checks: BTreeMap<String, Invariant> =
         AUDITED.into_iter().map(|name| (name.to_owned(), audited(evidence, name))).collect();
     if !evidence.at_rest {
@@ -129,15 +133,14 @@ fn checks(evidence: &Evidence, wrong_duplicates: i64) -> BTreeMap<String, Invari
     }
     checks.insert("I9".into(), answers(evidence));
     checks.insert(SEEN_201.into(), seen_201(evidence));
-    if evidence.plan.storm.is_some() {
-        let requests = evidence.storm.len();
-        let one_answer = match wrong_duplicates {
+    if evidence.plan.storm.is_some() || evidence.plan.clicks > 1 {
+        let (burst, storm) = (&evidence.burst.records, &evidence.storm);
+        let requests = burst.len() + storm.len();
+        let one_answer = match storm::wrong_duplicates(burst) + storm::wrong_duplicates(storm) {
             0 => pass(format!(
-                "{requests} requests of the storm got one answer per key, a replay of it, or a request to wait"
+                "{requests} requests got one answer per key, a replay of it, or a request to wait"
             )),
-            n => fail(format!(
-                "{n} of {requests} answers of the storm were a second answer under the same key"
-            )),
+            n => fail(format!("{n} of {requests} answers were a second answer under the same key")),
         };
         checks.insert(ONE_ANSWER_PER_KEY.into(), one_answer);
     }
@@ -162,7 +165,9 @@ fn audited(evidence: &Evidence, name: &str) -> Invariant {
 
 /// I9: contention causes no 5xx other than 503 with `Retry-After`.
 fn answers(evidence: &Evidence) -> Invariant {
-    let burst = evidence.burst.records.iter();
+    // A lost answer leaves nothing unknown if the buyer has learned the outcome from a retry.
+    let served = evidence.burst.served_after_ms();
+    let burst = evidence.burst.records.iter().filter(|r| !r.answer.is_silent() || served[&r.index].is_none());
     // In the storm, buyers close connections on purpose.
     let storm = evidence.storm.iter().filter(|r| !r.answer.is_silent());
     let all: Vec<&Record> = burst.chain(storm).collect();
@@ -218,25 +223,6 @@ fn unknown(detail: String) -> Invariant {
 
 fn fail(detail: String) -> Invariant {
     Invariant { verdict: Verdict::Fail, detail }
-}
-
-/// Whether the strategy promises this in this round.
-fn promised(report: &RoundReport, check: &str) -> bool {
-    let money_is_open = report.payment_key == PaymentKey::Fresh && MONEY.contains(&check);
-    report.strategy.promises() && !money_is_open
-}
-
-fn verdict_of_round(report: &RoundReport) -> StrategyVerdict {
-    let of = |(name, check): (&String, &Invariant)| match (check.verdict, promised(report, name)) {
-        (Verdict::Pass, true) => StrategyVerdict::Pass,
-        (Verdict::Pass, false) => StrategyVerdict::RaceNotReproduced,
-        (Verdict::Unknown, _) => StrategyVerdict::Unknown,
-        (Verdict::Fail, true) => StrategyVerdict::Fail,
-        // A 500 is a defect, not the race that the round shows.
-        (Verdict::Fail, false) if name == "I9" => StrategyVerdict::Unknown,
-        (Verdict::Fail, false) => StrategyVerdict::RaceReproduced,
-    };
-    report.checks.iter().map(of).max().unwrap_or(StrategyVerdict::Unknown)
 }
 
 fn medians(rounds: &[RoundReport]) -> Medians {

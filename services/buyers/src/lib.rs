@@ -17,7 +17,7 @@
 //!
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
-//! `loadtest sale` replaces the burst with a steady arrival of buyers: it gives [`round::play`] a function for that step.
+//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step.
 
 pub mod answer;
 pub mod burst;
@@ -36,7 +36,7 @@ pub mod storm;
 pub use answer::{Answer, Record};
 pub use burst::Burst;
 pub use evidence::{Evidence, Kept};
-pub use lock_price::LockPrice;
+pub use lock_price::{LockCounters, LockPrice, LockUse};
 pub use order::Order;
 pub use plan::{Plan, RunId, StormPlan};
 pub use progress::{Phase, Progress, RoundProgress};

@@ -1,11 +1,18 @@
-//! The price of a lock: how long a critical section waits for it, holds it and releases it.
+//! The price of a lock: how long a critical section waits for it, holds it and releases it, and how many grants it needs.
 //!
-//! Inventory counts this time for each strategy (`GET /metrics`). Two readings, before and after a burst, give the mean of the
-//! sections between them.
+//! Each instance counts this for each strategy (`GET /metrics`). Two readings, before and after a measurement, give the
+//! figures of the sections between them.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use ticketing_types::Strategy;
 use utoipa::ToSchema;
 
+use crate::Plan;
+
+const SECTIONS: &str = "critical_sections_total";
+const SECONDS: &str = "critical_section_seconds_total";
 /// The phases as inventory's counters name them.
 const PHASES: [&str; 3] = ["waiting", "holding", "releasing"];
 
@@ -20,57 +27,147 @@ pub struct LockPrice {
     pub releasing: f64,
 }
 
-/// What inventory has counted for one strategy.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Counters {
-    sections: f64,
-    seconds: [f64; 3],
+/// The metrics of all instances at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct LockCounters {
+    /// By service and URL, in the text format of Prometheus. `None` if the instance did not answer.
+    pub(crate) instances: BTreeMap<(&'static str, String), Option<String>>,
 }
 
-impl Counters {
-    /// Adds the counters of one instance, in the text format of Prometheus.
-    pub(crate) fn add(&mut self, metrics: &str, strategy: &str) {
-        let strategy = format!("strategy=\"{strategy}\"");
-        for line in metrics.lines().filter(|line| line.contains(&strategy)) {
-            let value: f64 = line.rsplit(' ').next().and_then(|value| value.parse().ok()).unwrap_or(0.0);
-            if line.starts_with("critical_sections_total{") {
-                self.sections += value;
-            } else if line.starts_with("critical_section_seconds_total{")
-                && let Some(at) = PHASES.iter().position(|phase| line.contains(&format!("phase=\"{phase}\"")))
-            {
-                self.seconds[at] += value;
-            }
+/// How the services used their locks between two readings.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct LockUse {
+    /// The price of inventory's lock, if its strategy has one.
+    pub price: Option<LockPrice>,
+    /// Grants of a lock service, for each service that has counted them.
+    pub grants: BTreeMap<&'static str, f64>,
+    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card processor.
+    pub billing_restarted: bool,
+}
+
+impl LockUse {
+    /// Returns the grants of each service divided by the sales. Empty if there were no sales.
+    pub fn grants_per_sale(&self, sales: u64) -> BTreeMap<String, f64> {
+        let grants = self.grants.iter().filter(|_| sales > 0);
+        grants.map(|(service, grants)| (service.to_string(), grants / sales as f64)).collect()
+    }
+}
+
+impl LockCounters {
+    /// The services that take locks.
+    pub const SERVICES: [&'static str; 3] = ["inventory", "checkout", "billing"];
+
+    /// Returns what was counted for the strategies of the plan after an earlier reading.
+    pub fn since(&self, earlier: &Self, plan: &Plan) -> LockUse {
+        let grants = Self::SERVICES.into_iter().filter_map(|service| {
+            let strategy =
+                if service == "inventory" { plan.strategy.name() } else { plan.charge_strategy().name() };
+            Some((service, self.increase(earlier, service, "lock_grants_total", &[strategy])?))
+        });
+        LockUse {
+            price: self.price(earlier, plan.strategy),
+            grants: grants.collect(),
+            billing_restarted: self.has_restarted(earlier, "billing"),
         }
     }
 
-    /// Returns the price of the sections after an earlier reading, or `None` if there were none.
-    pub(crate) fn since(&self, earlier: &Self) -> Option<LockPrice> {
-        let sections = self.sections - earlier.sections;
-        let ms = |at: usize| (self.seconds[at] - earlier.seconds[at]) * 1000.0 / sections;
-        (sections > 0.0).then(|| LockPrice { waiting: ms(0), holding: ms(1), releasing: ms(2) })
+    fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockPrice> {
+        if matches!(strategy, Strategy::None | Strategy::Atomic | Strategy::Optimistic) {
+            return None; // their sections take time, but hold no lock
+        }
+        let sections = self.increase(earlier, "inventory", SECTIONS, &[strategy.name()])?;
+        let [waiting, holding, releasing] = PHASES.map(|phase| {
+            let seconds = self.increase(earlier, "inventory", SECONDS, &[strategy.name(), phase]);
+            seconds.unwrap_or(0.0) * 1000.0 / sections
+        });
+        (sections > 0.0).then_some(LockPrice { waiting, holding, releasing })
     }
+
+    /// Returns how much a counter has grown in all instances of a service, or `None` if that is not known.
+    fn increase(&self, earlier: &Self, service: &str, counter: &str, labels: &[&str]) -> Option<f64> {
+        if self.has_restarted(earlier, service) {
+            return None;
+        }
+        let mut increase = None;
+        for (before, now) in self.pairs(earlier, service) {
+            if let Some(now) = sum(now?, counter, labels) {
+                *increase.get_or_insert(0.0) += now - sum(before?, counter, labels).unwrap_or(0.0);
+            }
+        }
+        increase
+    }
+
+    fn has_restarted(&self, earlier: &Self, service: &str) -> bool {
+        self.pairs(earlier, service).any(|pair| match pair {
+            // A new process counts from 0.
+            (Some(before), Some(now)) => sum(now, SECTIONS, &[]) < sum(before, SECTIONS, &[]),
+            (before, now) => before.is_some() != now.is_some(),
+        })
+    }
+
+    /// Returns the earlier and the current metrics of each instance of a service.
+    fn pairs<'a>(
+        &'a self,
+        earlier: &'a Self,
+        service: &'a str,
+    ) -> impl Iterator<Item = (Option<&'a str>, Option<&'a str>)> {
+        let instances = self.instances.iter().filter(move |((name, _), _)| *name == service);
+        instances.map(|(key, now)| (earlier.instances.get(key).and_then(Option::as_deref), now.as_deref()))
+    }
+}
+
+/// Adds the series of a counter that have all these label values. `None` if there is no such series.
+fn sum(metrics: &str, counter: &str, labels: &[&str]) -> Option<f64> {
+    metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix(counter)?.strip_prefix('{')?.rsplit_once(' '))
+        .filter(|(series, _)| labels.iter().all(|label| series.contains(&format!("=\"{label}\""))))
+        .filter_map(|(_, value)| value.parse::<f64>().ok())
+        .reduce(|sum, value| sum + value)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RunId;
+
+    fn between(strategy: Strategy, before: u32, after: u32) -> LockUse {
+        let reading = |sections: u32| {
+            let metrics = format!(
+                "# TYPE critical_sections counter\n\
+                 critical_sections_total{{strategy=\"{strategy}\"}} {sections}\n\
+                 critical_sections_total{{strategy=\"raft-early\"}} {sections}\n\
+                 critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"waiting\"}} {tenth}\n\
+                 critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"holding\"}} 0.5\n\
+                 lock_grants_total{{strategy=\"{strategy}\"}} {tenth}\n",
+                tenth = sections / 10
+            );
+            let instances = LockCounters::SERVICES.map(|name| ((name, String::new()), Some(metrics.clone())));
+            LockCounters { instances: instances.into() }
+        };
+        reading(after).since(&reading(before), &Plan::new(RunId::named("test"), strategy))
+    }
 
     #[test]
     fn the_price_is_the_mean_of_the_sections_between_two_readings() {
-        let reading = |sections, waiting| {
-            let mut counters = Counters::default();
-            let metrics = format!(
-                "# TYPE critical_sections counter\n\
-                 critical_sections_total{{strategy=\"raft\"}} {sections}\n\
-                 critical_sections_total{{strategy=\"raft-early\"}} 99\n\
-                 critical_section_seconds_total{{strategy=\"raft\",phase=\"waiting\"}} {waiting}\n\
-                 critical_section_seconds_total{{strategy=\"raft\",phase=\"holding\"}} 0.5\n"
-            );
-            counters.add(&metrics, "raft");
-            counters
-        };
-        let price = reading(30, 4.0).since(&reading(10, 2.0));
-        assert_eq!(price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
-        assert_eq!(reading(10, 4.0).since(&reading(10, 2.0)), None);
+        let used = between(Strategy::Raft, 10, 30);
+        assert_eq!(used.price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
+        assert_eq!(used.grants_per_sale(20)["inventory"], 0.1);
+        assert_eq!(between(Strategy::Raft, 10, 10).price, None);
+    }
+
+    #[test]
+    fn a_strategy_without_a_lock_has_no_price() {
+        for strategy in [Strategy::None, Strategy::Atomic, Strategy::Optimistic] {
+            assert_eq!(between(strategy, 10, 30).price, None, "{strategy}");
+        }
+    }
+
+    #[test]
+    fn an_instance_that_was_restarted_gives_no_figures() {
+        assert_eq!(
+            between(Strategy::Raft, 30, 10),
+            LockUse { billing_restarted: true, ..LockUse::default() }
+        );
     }
 }

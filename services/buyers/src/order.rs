@@ -3,7 +3,7 @@
 use reqwest::RequestBuilder;
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::BuyTickets;
-use ticketing_types::{Buyer, Cart, FaultSpec, PaymentKey, Strategy, header};
+use ticketing_types::{Buyer, Cart, ChargeStrategy, FaultSpec, PaymentKey, Strategy, header};
 
 /// What one buyer wants, and how the services guard it.
 #[derive(Debug, Clone, PartialEq)]
@@ -20,9 +20,11 @@ pub struct Order {
     pub items: Cart,
     /// The test card to pay with.
     pub card: Card,
-    /// How critical sections are guarded.
+    /// How inventory protects the seats.
     pub strategy: Strategy,
-    /// How payment keys are made. `None`: the default of the strategy.
+    /// How checkout and billing protect the money. `None`: the default of the strategy.
+    pub charge_strategy: Option<ChargeStrategy>,
+    /// How payment keys are made. `None`: stable keys.
     pub payment_key: Option<PaymentKey>,
     /// A fault to inject.
     pub fault: Option<FaultSpec>,
@@ -36,6 +38,9 @@ impl Order {
     pub fn apply(&self, mut request: RequestBuilder) -> RequestBuilder {
         request = request.header(header::IDEMPOTENCY_KEY, &self.idempotency_key);
         request = request.header(header::LOCK_STRATEGY, self.strategy.name());
+        if let Some(strategy) = self.charge_strategy {
+            request = request.header(header::CHARGE_STRATEGY, strategy.name());
+        }
         if let Some(key) = self.payment_key {
             request = request.header(header::PAYMENT_KEY, key.name());
         }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use ticketing_types::billing::Card;
-use ticketing_types::{Buyer, Cart, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy};
+use ticketing_types::{
+    Buyer, Cart, ChargeStrategy, Effect, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy,
+};
 
 use crate::Order;
 
@@ -58,9 +60,11 @@ pub struct Plan {
     /// Part of every idempotency key. Run and seed are public; a stranger who could guess a key would get the stored answer,
     /// and with it the id that cancels the purchase.
     pub secret: uuid::Uuid,
-    /// How the critical sections are guarded.
+    /// How inventory protects the seats.
     pub strategy: Strategy,
-    /// How payment keys are made. `None`: the default of the strategy.
+    /// How checkout and billing protect the money. `None`: the default of the strategy.
+    pub charge_strategy: Option<ChargeStrategy>,
+    /// How payment keys are made. `None`: stable keys.
     pub payment_key: Option<PaymentKey>,
     /// Events of the burst. Buyer `n` wants a ticket of event `n mod events`.
     pub events: u32,
@@ -68,6 +72,10 @@ pub struct Plan {
     pub capacity: u32,
     /// Buyers of the burst; each wants one ticket and can pay.
     pub buyers: u32,
+    /// How many times each of these buyers sends its purchase at the same moment: 2 is a double click.
+    pub clicks: u32,
+    /// The test card of these buyers.
+    pub card: Card,
     /// The retry storm after the burst.
     pub storm: Option<StormPlan>,
     /// A fault for every purchase, such as `inventory.critical-section=delay=5ms` to make the race easier to hit.
@@ -86,15 +94,23 @@ impl Plan {
             seed: 1,
             secret: uuid::Uuid::new_v4(),
             strategy,
+            charge_strategy: None,
             payment_key: None,
             events: 1,
             capacity: 100,
             buyers: 1000,
+            clicks: 1,
+            card: Card::CardOk,
             storm: Some(StormPlan::default()),
             fault: None,
             request_timeout: Duration::from_secs(90),
             rest_timeout: Duration::from_secs(90),
         }
+    }
+
+    /// How the money is protected in this round.
+    pub fn charge_strategy(&self) -> ChargeStrategy {
+        self.charge_strategy.unwrap_or(self.strategy.default_charge_strategy())
     }
 
     /// How payment keys are made in this round.
@@ -127,7 +143,12 @@ impl Plan {
 
     /// The order of a buyer in the burst.
     pub fn burst_order(&self, index: u32) -> Order {
-        self.order("burst", self.event_id(index), index, Card::CardOk)
+        self.order("burst", self.event_id(index), index, self.card)
+    }
+
+    /// All orders of the burst: one for each click of each buyer.
+    pub fn burst_orders(&self) -> Vec<Order> {
+        (0..self.buyers * self.clicks).map(|click| self.burst_order(click / self.clicks)).collect()
     }
 
     /// The order that a buyer sends three times.
@@ -143,7 +164,9 @@ impl Plan {
     /// The order that tests the strategy before the burst.
     pub(crate) fn probe_order(&self, event_id: EventId) -> Order {
         let order = self.order("probe", event_id, 0, Card::CardOk);
-        Order { fault: None, ..order }
+        // These faults let the purchase succeed, so it also tests whether the shop allows faults.
+        let fault = order.fault.filter(|fault| matches!(fault.effect, Effect::Delay(_) | Effect::Duplicate));
+        Order { fault, ..order }
     }
 
     /// The event of the probe: one seat.
@@ -167,6 +190,7 @@ impl Plan {
             items: Cart::try_from(vec![line]).expect("one line"),
             card,
             strategy: self.strategy,
+            charge_strategy: self.charge_strategy,
             payment_key: self.payment_key,
             fault: self.fault.clone(),
         }

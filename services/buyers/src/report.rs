@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::audit::Invariant;
-use ticketing_types::{EventId, PaymentKey, Strategy};
+use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
 use crate::LockPrice;
@@ -61,6 +61,9 @@ pub struct RoundReport {
     /// The event of the burst, or the first one of several.
     pub event_id: EventId,
     pub strategy: Strategy,
+    /// How the shop has protected the money. Reports of older versions do not say.
+    #[serde(default)]
+    pub charge_strategy: Option<ChargeStrategy>,
     pub payment_key: PaymentKey,
     /// The fault that was injected into every purchase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,6 +74,18 @@ pub struct RoundReport {
     pub buyers: i64,
     /// Tickets.
     pub sold: i64,
+    /// Answers "sold out".
+    #[serde(default)]
+    pub sold_out: i64,
+    /// Answers with status 503.
+    #[serde(default)]
+    pub unavailable: i64,
+    /// Buyers who got neither a ticket nor a refusal.
+    #[serde(default)]
+    pub unserved: i64,
+    /// Requests of the burst as goose has counted them, retries included. Only `loadtest` uses goose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub goose_requests: Option<u64>,
     /// Tickets beyond the seats.
     pub oversold: i64,
     /// Seats that were left although a buyer wanted them.
@@ -85,15 +100,18 @@ pub struct RoundReport {
     pub outcomes: BTreeMap<String, u64>,
     /// From the first request to the last answer, in milliseconds.
     pub wall_ms: f64,
-    /// Answers per second.
+    /// Buyers served per second: they got a ticket or a refusal. A 503 does not count.
     pub purchases_per_s: f64,
-    /// Time from request to answer.
+    /// Time from a buyer's first request to the ticket or the refusal.
     pub latency_ms: Percentiles,
     /// Time in the queues of locks.
     pub lock_wait_ms: Percentiles,
-    /// The price of the lock, if inventory's counters could be read.
+    /// The price of inventory's lock, if the strategy has one and the counters could be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockPrice>,
+    /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have counted them.
+    #[serde(default)]
+    pub grants_per_sale: BTreeMap<String, f64>,
     /// The retry storm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storm: Option<StormReport>,
@@ -128,9 +146,9 @@ pub struct StormReport {
 /// The medians of all rounds of a strategy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Medians {
-    /// Purchases answered per second.
+    /// Buyers served per second.
     pub purchases_per_s: f64,
-    /// Time from request to answer.
+    /// Time from a buyer's first request to the ticket or the refusal.
     pub latency_ms: Percentiles,
     /// The price of the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -20,12 +20,11 @@ pub async fn play<E: From<ShopError>>(
     progress.enter(Phase::Preparing, 0);
     shop.probe(plan).await?;
     shop.prepare(plan).await?;
-    let before = shop.lock_counters(plan.strategy).await;
+    let before = shop.lock_counters().await;
     let burst = burst().await?;
-    let after = shop.lock_counters(plan.strategy).await;
-    let lock_price = before.zip(after).and_then(|(before, after)| after.since(&before));
+    let lock_use = shop.lock_counters().await.since(&before, plan);
     let storm = storm::release(shop, plan, progress).await;
-    let evidence = Evidence::gather(shop, plan, burst, lock_price, storm, progress).await;
+    let evidence = Evidence::gather(shop, plan, burst, lock_use.price, storm, progress).await;
     progress.enter(Phase::Done, 0);
-    Ok(evidence)
+    Ok(Evidence { lock_use, ..evidence })
 }

@@ -4,19 +4,21 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
+use futures::future::join_all;
 use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use serde::de::DeserializeOwned;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::inventory::{CreateEvent, EventName, EventView, Ticket};
-use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId, Strategy, id::shorten_uuids};
+use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId, id::shorten_uuids};
 
-use crate::lock_price::Counters;
-use crate::{Answer, Kept, Order, Plan, Record};
+use crate::{Answer, Kept, LockCounters, Order, Plan, Record};
 
 /// Timeout of a request that is not a purchase.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for the metrics of an instance. A container that was killed does not refuse the connection.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to retry while the shop is busy or down (an election, a restart).
 const RETRY_FOR: Duration = Duration::from_secs(20);
 /// The pause before a retry.
@@ -32,7 +34,7 @@ pub enum ShopError {
     /// The response was an error, or could not be read.
     #[error("{what}: {status} {detail}")]
     Refused { what: &'static str, status: u16, detail: String },
-    /// The strategy exists, but this shop has no server or database for it.
+    /// The strategy exists, but this shop has no server or database for it, or does not allow the fault of the round.
     #[error("{detail}")]
     StrategyUnavailable { detail: String },
 }
@@ -76,6 +78,11 @@ impl Shop {
         &self.base
     }
 
+    /// Returns the HTTP client.
+    pub fn http(&self) -> &reqwest::Client {
+        &self.http
+    }
+
     /// Prepares the request for an order.
     pub fn purchase(&self, order: &Order, timeout: Duration) -> RequestBuilder {
         self.fill_in(order, self.http.post(format!("{}{}", self.base, Order::PATH))).timeout(timeout)
@@ -104,7 +111,9 @@ impl Shop {
             let answer = self.buy(&order, plan.request_timeout).await;
             let detail = answer.detail.clone().unwrap_or_else(|| answer.label());
             match answer.slug.as_deref() {
-                Some("strategy-unavailable") => return Err(ShopError::StrategyUnavailable { detail }),
+                Some("strategy-unavailable" | "faults-disabled") => {
+                    return Err(ShopError::StrategyUnavailable { detail });
+                }
                 _ if answer.is_final() => return Ok(()),
                 _ if answer.status.is_some_and(|s| s < 500 && s != 202 && s != 409)
                     || Instant::now() > until =>
@@ -197,17 +206,26 @@ impl Shop {
         }
     }
 
-    /// Reads what all inventory instances have counted for this strategy, or `None` if one cannot be reached from here.
-    pub(crate) async fn lock_counters(&self, strategy: Strategy) -> Option<Counters> {
-        let topology: serde_json::Value = self.get("reading the instances", "/v1/topology").await.ok()?;
-        let mut services = topology["services"].as_array()?.iter();
-        let inventory = services.find(|service| service["name"] == "inventory")?;
-        let mut counters = Counters::default();
-        for instance in inventory["instances"].as_array()? {
-            let metrics = self.http.get(format!("{}/metrics", instance["url"].as_str()?)).timeout(TIMEOUT);
-            counters.add(&metrics.send().await.ok()?.text().await.ok()?, strategy.name());
+    /// Reads the metrics of the instances that take locks, as far as they can be reached from here.
+    pub async fn lock_counters(&self) -> LockCounters {
+        let topology: serde_json::Value =
+            self.get("reading the instances", "/v1/topology").await.unwrap_or_default();
+        let mut readings = Vec::new();
+        for name in LockCounters::SERVICES {
+            let services = topology["services"].as_array().into_iter().flatten();
+            let instances = services
+                .filter(|service| service["name"] == name)
+                .filter_map(|service| service["instances"].as_array());
+            for url in instances.flatten().filter_map(|instance| instance["url"].as_str()) {
+                readings.push(async move { ((name, url.to_owned()), self.metrics(url).await.ok()) });
+            }
         }
-        Some(counters)
+        LockCounters { instances: join_all(readings).await.into_iter().collect() }
+    }
+
+    async fn metrics(&self, instance_url: &str) -> reqwest::Result<String> {
+        let request = self.http.get(format!("{instance_url}/metrics")).timeout(METRICS_TIMEOUT);
+        request.send().await?.error_for_status()?.text().await
     }
 
     /// Reads every completed purchase again. It must still be completed and have the same tickets.

@@ -17,8 +17,6 @@ use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop, StormPlan};
 pub const ATTEMPTS_MAX: u32 = 12;
 /// The first request times out after 300 ms and up to this much more.
 const TIMEOUT_SPREAD_MS: u64 = 400;
-/// Longest pause between two requests, whatever `Retry-After` says.
-const PAUSE_MAX: Duration = Duration::from_millis(1000);
 
 /// Runs the storm. Does nothing if the plan has none.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Vec<Record> {
@@ -57,15 +55,14 @@ async fn retry_until_known(
         let at = Instant::now();
         let answer = shop.buy(order, if attempt == 0 { first_timeout } else { timeout }).await;
         progress.answered(&answer);
-        let (is_final, retry_after_s) = (answer.is_final(), answer.retry_after_s);
+        let pause = answer.retry_pause();
         requests.push(Sent { order: order.clone(), attempt, at, latency: at.elapsed(), answer });
         if known {
             break; // that was the request after the final answer
         }
-        known = is_final;
-        if !known {
-            let pause = retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
-            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
+        match pause {
+            Some(pause) => tokio::time::sleep(pause).await,
+            None => known = true,
         }
     }
     requests

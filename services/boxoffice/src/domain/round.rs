@@ -1,11 +1,11 @@
 //! Rounds, as the API shows them.
 
-use buyers::{RoundProgress, RoundReport};
+use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use service_kit::{FieldError, Problem};
-use ticketing_types::context::parse_strategy;
-use ticketing_types::{EventId, PaymentKey, Strategy};
+use ticketing_types::context::{parse_charge_strategy, parse_strategy};
+use ticketing_types::{EventId, PaymentKey};
 use utoipa::ToSchema;
 
 /// Most seats of a round.
@@ -17,9 +17,14 @@ const BUYERS_MAX: u32 = 2000;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StartRound {
-    /// How the critical sections are guarded: `none`, `process`, `raft`, …
+    /// How inventory protects the seats: `none`, `process`, `raft`, …
     #[schema(example = "none")]
     pub(crate) strategy: String,
+    /// How checkout and billing protect the money: `none`, `process`, `raft`, `raft-unfenced` or `unique` (default: that of
+    /// the strategy).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = "raft")]
+    pub(crate) charge_strategy: Option<String>,
     /// Seats.
     #[schema(minimum = 1, maximum = 1000, example = 100)]
     pub(crate) capacity: u32,
@@ -29,7 +34,7 @@ pub(crate) struct StartRound {
     /// Whether a retry storm follows the burst (default: yes).
     #[serde(default = "yes")]
     pub(crate) retry_storm: bool,
-    /// `stable` or `fresh` (default: that of the strategy).
+    /// `stable` or `fresh` (default: `stable`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payment_key: Option<PaymentKey>,
     /// Repeats the same buyers (default: 1).
@@ -46,8 +51,8 @@ fn one() -> u64 {
 }
 
 impl StartRound {
-    /// Checks the limits, and returns the strategy.
-    pub(crate) fn check(&self) -> Result<Strategy, Problem> {
+    /// Checks the limits, and returns the plan of the round.
+    pub(crate) fn plan(&self, run: RunId) -> Result<Plan, Problem> {
         let strategy = parse_strategy(&self.strategy)?;
         let mut errors = Vec::new();
         for (pointer, value, max) in
@@ -58,7 +63,18 @@ impl StartRound {
                 errors.push(FieldError { pointer: pointer.into(), reason });
             }
         }
-        if errors.is_empty() { Ok(strategy) } else { Err(Problem::invalid_request(errors)) }
+        if !errors.is_empty() {
+            return Err(Problem::invalid_request(errors));
+        }
+        Ok(Plan {
+            seed: self.seed,
+            charge_strategy: self.charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
+            payment_key: self.payment_key,
+            capacity: self.capacity,
+            buyers: self.buyers,
+            storm: self.retry_storm.then(StormPlan::default),
+            ..Plan::new(run, strategy)
+        })
     }
 }
 
@@ -103,11 +119,26 @@ pub(crate) struct RoundList {
 
 #[cfg(test)]
 mod tests {
+    use ticketing_types::{ChargeStrategy, Strategy};
+
     use super::*;
 
     fn start(strategy: &str, capacity: u32, buyers: u32) -> Result<Strategy, Problem> {
         let body = serde_json::json!({"strategy": strategy, "capacity": capacity, "buyers": buyers});
-        serde_json::from_value::<StartRound>(body).expect("the shape is right").check()
+        Ok(plan(body)?.strategy)
+    }
+
+    fn plan(body: serde_json::Value) -> Result<Plan, Problem> {
+        serde_json::from_value::<StartRound>(body).expect("the shape is right").plan(RunId::named("test"))
+    }
+
+    #[test]
+    fn the_buyers_of_a_round_ask_for_its_charge_strategy() {
+        let with = |name| {
+            plan(serde_json::json!({"strategy": "none", "charge_strategy": name, "capacity": 1, "buyers": 1}))
+        };
+        assert_eq!(with("unique").unwrap().burst_order(0).charge_strategy, Some(ChargeStrategy::Unique));
+        assert_eq!(with("atomic").unwrap_err().slug, "unknown-strategy");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use buyers::{Plan, Progress, RunId, Shop, ShopError, StormPlan};
+use buyers::{Plan, Progress, RunId, Shop, ShopError};
 use chrono::Utc;
 use service_kit::{Problem, Tasks};
 use tokio_util::sync::CancellationToken;
@@ -37,15 +37,7 @@ impl Rounds {
 
     /// Starts a round, unless another one is running.
     pub(crate) fn start(&self, request: StartRound) -> Result<RoundView, Problem> {
-        let strategy = request.check()?;
-        let plan = Plan {
-            seed: request.seed,
-            payment_key: request.payment_key,
-            capacity: request.capacity,
-            buyers: request.buyers,
-            storm: request.retry_storm.then(StormPlan::default),
-            ..Plan::new(RunId::fresh(), strategy)
-        };
+        let plan = request.plan(RunId::fresh())?;
         let mut kept = self.kept();
         if let Some((running, _)) = kept.iter().find(|(round, _)| round.status == RoundStatus::Running) {
             return Err(Problem::new(StatusCode::CONFLICT, "round-running")

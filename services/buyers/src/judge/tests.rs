@@ -1,9 +1,10 @@
 use std::time::Duration;
 
 use ticketing_types::audit::PurchaseCounts;
+use ticketing_types::{ChargeStrategy, PaymentKey};
 
 use super::*;
-use crate::{Answer, Burst, Kept, Plan, RunId, StormPlan};
+use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
 
 fn answer(status: u16, slug: Option<&str>) -> Answer {
     Answer {
@@ -49,6 +50,7 @@ fn evidence(strategy: Strategy) -> Evidence {
         burst: Burst { records, wall: Duration::from_millis(100) },
         storm: Vec::new(),
         at_rest: true,
+        lock_use: LockUse::default(),
         lock_price: Some(LockPrice { waiting: 3.0, holding: 2.0, releasing: 1.0 }),
         audits: Some(vec![audit(&plan, 2)]),
         storm_audit: None,
@@ -225,6 +227,53 @@ fn the_exit_status_tells_the_worst_news() {
 fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
     let mut unguarded = evidence(Strategy::None);
     break_promise(&mut unguarded, "I2");
+    unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
     let report = strategy(Strategy::None, vec![round(&unguarded)]);
-    assert_eq!(report.reason, "oversold in 0 of 1 rounds (median 0)");
+    assert_eq!(report.reason, "oversold in 1 of 1 rounds (median 2)");
+}
+
+#[test]
+fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
+    let mut evidence = evidence(Strategy::Raft);
+    evidence.burst.records[3].answer = answer(503, Some("lock-unavailable"));
+    let report = round(&evidence);
+    assert_eq!((report.sold_out, report.unavailable, report.unserved), (1, 1, 1));
+    assert_eq!((report.purchases_per_s, report.latency_ms.max), (30.0, 3.0));
+}
+
+#[test]
+fn a_retry_makes_a_lost_answer_known_and_counts_as_the_same_buyer() {
+    let mut evidence = evidence(Strategy::Raft);
+    let retry = Record { attempt: 1, sent_ms: 50.0, ..evidence.burst.records[3].clone() };
+    evidence.burst.records[3].answer = Answer::default();
+    evidence.burst.records.push(retry);
+    let report = round(&evidence);
+    assert_eq!((report.verdict, report.buyers, report.latency_ms.max), (StrategyVerdict::Pass, 4, 54.0));
+}
+
+#[test]
+fn the_strategy_answers_for_the_seats_and_the_charge_strategy_for_the_money() {
+    use StrategyVerdict::{Fail, RaceReproduced};
+    for (seats, money, broken, verdict) in [
+        (Strategy::None, ChargeStrategy::Raft, "I2", RaceReproduced),
+        (Strategy::None, ChargeStrategy::Raft, "I4", Fail),
+        (Strategy::Raft, ChargeStrategy::None, "I2", Fail),
+        (Strategy::Raft, ChargeStrategy::None, "I4", RaceReproduced),
+    ] {
+        let mut evidence = evidence(seats);
+        evidence.burst.records[0].answer.charge_strategy = Some(money);
+        break_promise(&mut evidence, broken);
+        assert_eq!(round(&evidence).verdict, verdict, "{seats}, {money}, {broken}");
+    }
+}
+
+#[test]
+fn the_lock_answers_for_a_request_that_is_delivered_twice_unless_billing_was_killed() {
+    let mut evidence = evidence(Strategy::Raft);
+    evidence.plan.payment_key = Some(PaymentKey::Fresh);
+    evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
+    break_promise(&mut evidence, "I4");
+    assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+    evidence.lock_use.billing_restarted = true;
+    assert_eq!(round(&evidence).verdict, StrategyVerdict::RaceReproduced);
 }

@@ -33,6 +33,7 @@ fn numbers(report: &RoundReport) -> String {
         (storm(|s| s.double_charged), "double charges in the retry storm"),
         (storm(|s| s.wrong_duplicates), "wrong answers to retries"),
         (lost_201, "sales lost"),
+        (report.unserved, "buyers not served"),
     ] {
         if n > 0 {
             words.push(format!("{n} {what}"));
@@ -46,27 +47,34 @@ fn numbers(report: &RoundReport) -> String {
 
 pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
     let n = rounds.len();
-    let with = |number: fn(&RoundReport) -> i64| rounds.iter().filter(|r| number(r) > 0).count();
-    let typical = |number: fn(&RoundReport) -> i64| median(rounds.iter().map(|r| number(r) as f64));
-    let storm_charges = |round: &RoundReport| round.storm.as_ref().map_or(0, |storm| storm.double_charged);
+    let how_often = |what: &str, number: fn(&RoundReport) -> i64| {
+        let times = rounds.iter().filter(|r| number(r) > 0).count();
+        let median = median(rounds.iter().map(|r| number(r) as f64));
+        (times > 0).then(|| format!("{what} in {times} of {n} rounds (median {median})"))
+    };
     match verdict {
         StrategyVerdict::Fail | StrategyVerdict::Unknown => rounds
             .iter()
             .find(|r| r.verdict == verdict)
             .map_or_else(String::new, |r| format!("seed {}: {}", r.seed, r.reason)),
         StrategyVerdict::RaceReproduced => {
-            let (times, median) = (with(|r| r.oversold), typical(|r| r.oversold));
-            let sale = format!("oversold in {times} of {n} rounds (median {median})");
-            if rounds.iter().all(|round| round.storm.is_none()) {
-                return sale;
-            }
-            let (times, median) = (with(storm_charges), typical(storm_charges));
-            format!("{sale}, double charges in {times} of {n} retry storms (median {median})")
+            let damage = [
+                how_often("oversold", |r| r.oversold),
+                how_often("double charges", |r| r.double_charged),
+                how_often("double charges of the retry storm", |r| {
+                    r.storm.as_ref().map_or(0, |s| s.double_charged)
+                }),
+            ];
+            let damage = damage.into_iter().flatten().reduce(|all, next| format!("{all}, {next}"));
+            damage.unwrap_or_else(|| "nothing oversold or charged twice, but other checks failed".to_owned())
         }
         StrategyVerdict::RaceNotReproduced => {
-            format!("nothing went wrong in {n} rounds, but the strategy promises nothing")
+            format!("nothing went wrong in {n} rounds, but these settings do not promise that")
         }
-        StrategyVerdict::Pass => format!("every promise kept in {n} of {n} rounds"),
+        StrategyVerdict::Pass => match how_often("buyers were not served", |r| r.unserved) {
+            Some(unserved) => format!("every promise kept, but {unserved}"),
+            None => format!("every promise kept in {n} of {n} rounds"),
+        },
         StrategyVerdict::Skipped => String::new(),
     }
 }

@@ -1,6 +1,6 @@
 //! A shop in memory: one mutex, four routes, and a defect on request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use axum::Json;
@@ -23,6 +23,8 @@ pub(crate) enum Defect {
     ClosesConnections,
     /// Its lock server is not there.
     HasNoSuchStrategy,
+    /// It answers 503 to the first request of each buyer of the burst.
+    IsBusyAtFirst,
 }
 
 #[derive(Default)]
@@ -31,6 +33,8 @@ struct Books {
     /// Event, purchase id → the answer that was given.
     sales: Vec<(String, String, Value)>,
     by_key: BTreeMap<String, (u16, Value)>,
+    seen_keys: BTreeSet<String>,
+    replays: usize,
 }
 
 #[derive(Clone)]
@@ -41,6 +45,7 @@ struct Toy {
 
 pub(crate) struct ToyShop {
     addr: std::net::SocketAddr,
+    books: Arc<Mutex<Books>>,
     server: tokio::task::JoinHandle<()>,
 }
 
@@ -52,15 +57,20 @@ impl ToyShop {
             .route("/v1/purchases", post(buy))
             .route("/v1/purchases/{id}", get(purchase))
             .route("/v1/audit/{id}", get(audit))
-            .with_state(toy);
+            .with_state(toy.clone());
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addr = listener.local_addr().expect("an address");
         let server = tokio::spawn(async move { axum::serve(listener, app).await.expect("serves") });
-        Self { addr, server }
+        Self { addr, books: toy.books, server }
     }
 
     pub(crate) fn base(&self) -> String {
         format!("http://{}", self.addr)
+    }
+
+    #[allow(dead_code, reason = "only the tests of `loadtest` use it")]
+    pub(crate) fn replays(&self) -> usize {
+        self.books.lock().expect("not poisoned").replays
     }
 }
 
@@ -105,10 +115,17 @@ async fn buy(State(toy): State<Toy>, headers: HeaderMap, Json(order): Json<Value
         "closes the connection"
     );
     let mut books = toy.books.lock().expect("not poisoned");
-    if toy.defect != Some(Defect::ForgetsKeys)
-        && let Some((status, body)) = books.by_key.get(&key)
+    if toy.defect == Some(Defect::IsBusyAtFirst)
+        && event.starts_with("round")
+        && books.seen_keys.insert(key.clone())
     {
-        return answer(*status, body, true);
+        return ([("retry-after", "0")], problem(503, "lock-unavailable")).into_response();
+    }
+    if toy.defect != Some(Defect::ForgetsKeys)
+        && let Some((status, body)) = books.by_key.get(&key).cloned()
+    {
+        books.replays += 1;
+        return answer(status, &body, true);
     }
     let sold = books.sales.iter().filter(|(e, ..)| *e == event).count() as i64;
     if sold >= books.capacity[&event] && toy.defect != Some(Defect::SellsForever) {

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use service_kit::peer::Call;
 use service_kit::{CallError, Peer, http_client};
 use tempfile::TempDir;
-use ticketing_types::Strategy;
 use ticketing_types::audit::AuditReport;
+use ticketing_types::{ChargeStrategy, Strategy};
 use tokio_util::sync::CancellationToken;
 
 use super::LabArgs;
@@ -24,6 +24,8 @@ use crate::{Suite, SuiteConfig, ready};
 /// Seats and buyers of a round.
 const SEATS: u32 = 10;
 const BUYERS: u32 = 100;
+/// Protects the money on all sides of a comparison, so that only inventory's lock differs.
+pub(super) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 /// Timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
@@ -110,8 +112,10 @@ impl Bench {
 
     /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page shows it.
     pub(super) async fn round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
-        let request =
-            json!({ "strategy": strategy, "capacity": SEATS, "buyers": BUYERS, "retry_storm": false });
+        let request = json!({
+            "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,
+            "capacity": SEATS, "buyers": BUYERS, "retry_storm": false,
+        });
         let mut round: Value = self.send(self.door.post("/v1/rounds").json(&request)).await?;
         while round["status"] == "running" {
             tokio::time::sleep(Duration::from_millis(100)).await;

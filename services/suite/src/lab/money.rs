@@ -72,6 +72,7 @@ async fn start_checkout(config: &SuiteConfig) -> anyhow::Result<(Child, String)>
         .args(["--database-url", &database])
         .args(["--inventory-urls", &urls(&config.ports.inventory)])
         .args(["--billing-urls", &urls(&config.ports.billing)])
+        .args(["--lock-urls", &urls(&config.ports.lock_clients)])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

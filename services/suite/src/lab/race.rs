@@ -9,7 +9,7 @@ use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
 
-use super::bench::{Bench, time};
+use super::bench::{Bench, SAME_CHARGE_STRATEGY, time};
 use super::orders;
 use super::words::*;
 
@@ -79,7 +79,8 @@ pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<bool> {
 
     let mut rows = vec![vec![String::new(), bench.say(PURCHASE_MS), bench.say(LOCK_MS)]];
     for (name, strategy) in [rounds[0], rounds[2]] {
-        let plan = bench.sale(strategy, 9).await?;
+        let mut plan = bench.sale(strategy, 9).await?;
+        plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
         let (mut purchases, mut waits) = (Vec::new(), Vec::new());
         for buyer in 0..9 {
             let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;

@@ -96,6 +96,7 @@ pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: 
         items: Cart::try_from(items.iter().map(line).collect::<Vec<_>>()).unwrap(),
         card: Card::CardOk,
         strategy,
+        charge_strategy: None,
         payment_key: None,
         fault: None,
     }

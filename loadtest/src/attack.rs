@@ -1,0 +1,177 @@
+//! Lets [goose](https://book.goose.rs) send purchases. goose calls one run of its virtual users an *attack*.
+//!
+//! goose starts the users, sends their requests and counts them. [`Purchases`] keeps each answer for the judge. [`burst`]
+//! is the attack in which all buyers send at the same moment; `loadtest sale` has its own.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, Instant};
+
+use anyhow::{anyhow, ensure};
+use buyers::{Answer, Burst, Order, Phase, Plan, Progress, Record, Shop};
+use goose::client::GooseClientBuilder;
+use goose::config::GooseConfiguration;
+use goose::prelude::*;
+use tokio::sync::Barrier;
+
+/// The purchases of one attack. All its users share this.
+pub(crate) struct Purchases {
+    shop: Shop,
+    timeout: Duration,
+    first_sent: OnceLock<Instant>,
+    records: Mutex<Vec<Record>>,
+}
+
+impl Purchases {
+    pub(crate) fn new(shop: &Shop, timeout: Duration) -> Self {
+        Self { shop: shop.clone(), timeout, first_sent: OnceLock::new(), records: Mutex::default() }
+    }
+
+    /// Sends an order once, as this user of goose, and records the answer.
+    pub(crate) async fn send(
+        &self,
+        user: &mut GooseUser,
+        order: &Order,
+        attempt: u32,
+    ) -> Result<Answer, Box<TransactionError>> {
+        // The client of goose would follow redirects and the proxy variables of the environment.
+        user.client = self.shop.http().clone();
+        let request = GooseRequest::builder()
+            .method(GooseMethod::Post)
+            .path(Order::PATH)
+            .set_request_builder(self.shop.purchase(order, self.timeout))
+            .build();
+        let sent = Instant::now();
+        let since_first = sent - *self.first_sent.get_or_init(|| sent);
+        let mut response = user.request(request).await?;
+        let answer = Answer::read(response.response).await;
+        self.records().push(Record::new(order, attempt, since_first, sent.elapsed(), answer.clone()));
+        // goose judges by the status alone. But "sold out" serves a buyer, and "202, not finished" does not.
+        if answer.is_final() {
+            user.set_success(&mut response.request)?;
+        } else {
+            // This always returns an error, to end the transaction. A buyer may retry instead.
+            let _ = user.set_failure(&answer.label(), &mut response.request, None, None);
+        }
+        Ok(answer)
+    }
+
+    /// Returns all records.
+    pub(crate) fn finish(&self) -> Burst {
+        Burst::of(std::mem::take(&mut self.records()))
+    }
+
+    fn records(&self) -> MutexGuard<'_, Vec<Record>> {
+        self.records.lock().expect("no user panics while it holds the list")
+    }
+}
+
+/// Sends the buyers of the plan at the same moment. A buyer who does not learn the outcome sends the same request again,
+/// until `retry_for` has passed. Also returns how many requests goose has counted.
+pub(crate) async fn burst(
+    shop: &Shop,
+    plan: &Plan,
+    retry_for: Duration,
+    progress: &Progress,
+) -> anyhow::Result<(Burst, u64)> {
+    let orders = plan.burst_orders();
+    let users = orders.len();
+    progress.enter(Phase::Burst, users as u64);
+    let crowd = Arc::new(Crowd {
+        orders,
+        start: Barrier::new(users),
+        retry_for,
+        progress: progress.clone(),
+        purchases: Purchases::new(shop, plan.request_timeout),
+    });
+    let shared = Arc::clone(&crowd);
+    let buy = Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&shared).buy(user))));
+
+    let mut config = GooseConfiguration::default();
+    config.host = Some(shop.base().to_owned());
+    config.users = Some(users);
+    config.iterations = Some(1);
+    config.increase_rate = Some("100000".to_owned());
+    config.no_print_metrics = true;
+    config.quiet = 1;
+    let metrics = run(config, scenario!("buyer").register_transaction(buy)).await?;
+    ensure!(!goose::is_killswitch_triggered(), "interrupted");
+    let requests: usize =
+        metrics.requests.values().map(|counts| counts.success_count + counts.fail_count).sum();
+    Ok((crowd.purchases.finish(), requests as u64))
+}
+
+/// What the users of a burst share.
+struct Crowd {
+    /// One for each user.
+    orders: Vec<Order>,
+    start: Barrier,
+    retry_for: Duration,
+    progress: Progress,
+    purchases: Purchases,
+}
+
+impl Crowd {
+    async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
+        let order = &self.orders[user.weighted_users_index];
+        // goose starts its users one after the other.
+        self.start.wait().await;
+        let begun = Instant::now();
+        for attempt in 0.. {
+            let answer = self.purchases.send(user, order, attempt).await?;
+            match answer.retry_pause() {
+                Some(pause) if begun.elapsed() < self.retry_for => tokio::time::sleep(pause).await,
+                _ => {
+                    self.progress.answered(&answer);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Runs goose. A missed threshold is no error: the metrics name it.
+pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
+    ensure!(!goose::is_killswitch_triggered(), "interrupted");
+    // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
+    let needs_controller = config.no_autostart && !config.websocket;
+    config.no_telnet |= config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller;
+    // Without cookies, goose builds one client instead of one for each user.
+    let client = GooseClientBuilder::new().without_cookies();
+    let attack = GooseAttack::initialize_with_config(config)
+        .and_then(|attack| attack.set_client_builder_without_cookies(client))
+        .map_err(explain)?;
+    match attack.register_scenario(scenario).execute().await {
+        Ok(metrics) => Ok(metrics),
+        Err(GooseError::ThresholdsFailed { metrics, .. }) => Ok(*metrics.0),
+        Err(error) => Err(explain(error)),
+    }
+}
+
+/// Runs a measurement until it ends, or until Ctrl-C. From its first attack on, goose receives this signal in place of
+/// the program.
+pub(crate) async fn until_ctrl_c<T>(measure: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let ctrl_c = async {
+        while !goose::is_killswitch_triggered() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        result = measure => result,
+        () = ctrl_c => Err(anyhow!("interrupted")),
+    }
+}
+
+/// Returns the reason of an error, which goose's own messages leave out.
+fn explain(error: GooseError) -> anyhow::Error {
+    match error {
+        GooseError::InvalidOption { detail, .. }
+        | GooseError::InvalidHost { detail, .. }
+        | GooseError::FeatureNotEnabled { detail, .. }
+        | GooseError::NoScenarios { detail } => anyhow!(detail),
+        GooseError::Io(error) => error.into(),
+        GooseError::Serde(error) => error.into(),
+        error => anyhow!("{error}"),
+    }
+    .context("goose")
+}
