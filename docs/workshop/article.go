@@ -22,6 +22,9 @@ const ttl = 5 * time.Second
 
 var nodes = strings.Split("http://127.0.0.1:8501,http://127.0.0.1:8502,http://127.0.0.1:8503", ",")
 
+// The default client would send the requests to the proxy of the environment.
+var client = &http.Client{Transport: &http.Transport{}}
+
 func main() {
 	log.SetFlags(log.Ltime)
 	if urls := os.Getenv("LOCK_URLS"); urls != "" {
@@ -85,7 +88,7 @@ func send(method, path, body string, limit time.Duration) (uint64, error) {
 			return 0, err
 		}
 		request.Header.Set("Content-Type", "application/json")
-		response, err := http.DefaultClient.Do(request)
+		response, err := client.Do(request)
 		node = nodes[try%len(nodes)]
 		if err == nil {
 			var answer struct {

@@ -11,6 +11,7 @@ use buyers::{Answer, Burst, Order, Phase, Plan, Progress, Record, Shop};
 use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
+use service_kit::input::without_password;
 use tokio::sync::Barrier;
 
 /// The purchases of one attack. All its users share this.
@@ -87,7 +88,7 @@ pub(crate) async fn burst(
     let buy = Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&shared).buy(user))));
 
     let mut config = GooseConfiguration::default();
-    config.host = Some(shop.base().to_owned());
+    config.host = Some(without_password(shop.base()));
     config.users = Some(users);
     config.iterations = Some(1);
     config.increase_rate = Some("100000".to_owned());
@@ -136,8 +137,9 @@ pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> a
     // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
     let needs_controller = config.no_autostart && !config.websocket;
     config.no_telnet |= config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller;
-    // Without cookies, goose builds one client instead of one for each user.
-    let client = GooseClientBuilder::new().without_cookies();
+    // Without cookies, goose builds one client instead of one for each user. That client sends nothing (see
+    // `Purchases::send`), so it need not load CA certificates, which fails on a machine that has none.
+    let client = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
     let attack = GooseAttack::initialize_with_config(config)
         .and_then(|attack| attack.set_client_builder_without_cookies(client))
         .map_err(explain)?;
@@ -168,10 +170,19 @@ fn explain(error: GooseError) -> anyhow::Error {
         GooseError::InvalidOption { detail, .. }
         | GooseError::InvalidHost { detail, .. }
         | GooseError::FeatureNotEnabled { detail, .. }
-        | GooseError::NoScenarios { detail } => anyhow!(detail),
+        | GooseError::NoScenarios { detail } => anyhow!(with_flags(&detail)),
         GooseError::Io(error) => error.into(),
         GooseError::Serde(error) => error.into(),
         error => anyhow!("{error}"),
     }
     .context("goose")
+}
+
+/// goose names the fields of its configuration, and people know the flags: `configuration.run_time` is `--run-time`.
+fn with_flags(message: &str) -> String {
+    let parts = message.split('`').map(|part| match part.strip_prefix("configuration.") {
+        Some(field) => format!("--{}", field.replace('_', "-")),
+        None => part.to_owned(),
+    });
+    parts.collect::<Vec<_>>().join("`")
 }

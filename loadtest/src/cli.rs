@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::ArgPredicate;
+use clap::builder::{ArgPredicate, TypedValueParser as _};
 use clap::{Parser, Subcommand, ValueEnum};
 use goose::config::GooseConfiguration;
 use service_kit::PresenterArgs;
@@ -11,10 +11,11 @@ use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use crate::experiment::Experiment;
+use crate::parse::{self, list, strategies};
 
 const EXIT_HELP: &str = "\
 Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing) ·
-3 usage or environment · 4 a threshold missed.
+3 usage, environment, or cut short · 4 a threshold missed.
 `none` and `process` promise nothing, so what they break does not count as a broken promise.";
 
 /// Sends concurrent buyers to a ticket shop, and counts oversold seats and double charges.
@@ -44,7 +45,7 @@ pub enum Command {
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopArgs {
     /// URL of the front door of a running shop [default: starts the program `last-ticket` beside this one]
-    #[arg(long, env = "LOADTEST_TARGET", value_name = "URL")]
+    #[arg(long, env = "LOADTEST_TARGET", hide_env_values = true, value_name = "URL")]
     pub target: Option<String>,
 
     /// The presenter's token of that front door
@@ -53,19 +54,19 @@ pub struct ShopArgs {
 
     /// PostgreSQL server for a shop that is started: postgres://USER@HOST:PORT. The databases remain afterwards [default:
     /// SQLite in a temporary folder]
-    #[arg(long, env = "LOADTEST_DATABASE_URL")]
+    #[arg(long, env = "LOADTEST_DATABASE_URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
     /// Redis server for a shop that is started
-    #[arg(long, env = "LOADTEST_REDIS_URL", value_name = "URL")]
+    #[arg(long, env = "LOADTEST_REDIS_URL", hide_env_values = true, value_name = "URL")]
     pub redis_url: Option<String>,
 
     /// etcd servers for a shop that is started, comma-separated
-    #[arg(long, env = "LOADTEST_ETCD_URLS", value_name = "URLS")]
+    #[arg(long, env = "LOADTEST_ETCD_URLS", hide_env_values = true, value_name = "URLS")]
     pub etcd_urls: Option<String>,
 
     /// Consul server for a shop that is started
-    #[arg(long, env = "LOADTEST_CONSUL_URL", value_name = "URL")]
+    #[arg(long, env = "LOADTEST_CONSUL_URL", hide_env_values = true, value_name = "URL")]
     pub consul_url: Option<String>,
 
     /// How long an inventory instance of a shop that is started may pass a lock from one request to the next, in
@@ -107,8 +108,12 @@ pub struct ThroughputArgs {
     #[arg(long, env = "LOADTEST_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub rounds: u32,
 
-    /// Duration of each measurement in seconds; a round has three for each strategy and program (1 to 600)
-    #[arg(long, env = "LOADTEST_SECONDS", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=600))]
+    /// Duration of each measurement: 4 or 1.5s, at most 10m. A round has three for each strategy and program
+    #[arg(long = "seconds", env = "LOADTEST_SECONDS", default_value = "4", value_parser = parse::measuring_time)]
+    pub time: Duration,
+
+    /// For callers of the library: the same in whole seconds. It replaces `time` unless it is 0.
+    #[arg(skip)]
     pub seconds: u32,
 
     /// Clients that buy at the same time, each one ticket after the other (1 to 1000)
@@ -208,7 +213,7 @@ pub struct CompareArgs {
     pub payment_key: Option<PaymentKey>,
 
     /// Delay between inventory's read and its write, in milliseconds. It makes the race easier to hit
-    #[arg(long, env = "LOADTEST_WIDEN_MS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=10_000))]
+    #[arg(long, env = "LOADTEST_WIDEN_MS", default_value_t = 0, value_parser = ms(0..=10_000).map(|time| time.as_millis() as u64))]
     pub widen_ms: u64,
 
     /// Skip the retry storm after each round of the last tickets
@@ -216,7 +221,7 @@ pub struct CompareArgs {
     pub no_storm: bool,
 
     /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds
-    #[arg(long, env = "LOADTEST_MAX_P99_MS")]
+    #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds)]
     pub max_p99_ms: Option<f64>,
 }
 
@@ -236,24 +241,6 @@ impl CompareArgs {
     }
 }
 
-/// Parses comma-separated names, or `all`.
-fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
-    if text.trim().eq_ignore_ascii_case("all") {
-        return Ok(T::value_variants().to_vec());
-    }
-    let values: Result<_, _> = text.split(',').map(|name| T::from_str(name.trim(), true)).collect();
-    values.map_err(|_| {
-        let known = T::value_variants().iter().filter_map(T::to_possible_value);
-        let known: Vec<_> = known.map(|value| value.get_name().to_owned()).collect();
-        format!("known names are {}", known.join(", "))
-    })
-}
-
-/// Parses comma-separated strategies, or `all`.
-fn strategies(text: &str) -> Result<Vec<Strategy>, ticketing_types::Invalid> {
-    if text == "all" { Ok(Strategy::ALL.to_vec()) } else { text.split(',').map(str::parse).collect() }
-}
-
 const SALE_HELP: &str = "\
 Examples:
   loadtest sale                                                 50 users for 30 seconds
@@ -267,6 +254,7 @@ Thresholds of --threshold and of the script both apply. The controllers of goose
 
 /// Flags of `loadtest sale`, and all options of goose.
 #[derive(Debug, Clone, Parser)]
+#[command(mut_arg("test_plan", |flag| flag.value_parser(parse::test_plan)))]
 pub struct SaleArgs {
     /// File with stages of virtual users and with thresholds
     #[arg(long, env = "LOADTEST_SCRIPT", value_name = "FILE")]
@@ -329,6 +317,20 @@ mod tests {
         let args = ["loadtest", "sale", "-u", "20", "--run-time", "1m", "--report-file", "sale.html"];
         let Command::Sale(args) = Args::parse_from(args).command else { panic!("sale") };
         assert_eq!((args.goose.users, args.goose.report_file), (Some(20), vec!["sale.html".to_owned()]));
+    }
+
+    #[test]
+    fn lists_and_durations_are_read_as_people_type_them() {
+        let args = CompareArgs::parse_from([
+            "compare",
+            "--strategies=None, raft",
+            "--widen-ms=1.5s",
+            "--max-p99-ms=1m30s",
+        ]);
+        assert_eq!(args.strategies, [Strategy::None, Strategy::Raft]);
+        assert_eq!((args.widen_ms, args.max_p99_ms), (1500, Some(90_000.0)));
+        assert_eq!(ThroughputArgs::parse_from(["throughput", "--seconds=500ms"]).time.as_millis(), 500);
+        assert!(CompareArgs::try_parse_from(["compare", "--max-p99-ms=nan"]).is_err());
     }
 
     #[test]

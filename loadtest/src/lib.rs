@@ -4,10 +4,10 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`cli`] | the flags |
+//! | [`cli`] | the flags; `parse` reads their values |
 //! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
 //! | [`experiment`] | the four experiments, and the one setting that each changes |
-//! | [`sale`] | a steady arrival of buyers, with the scripts of `script` |
+//! | [`sale`] | a steady arrival of buyers, with a `script` and each `threshold` |
 //! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`target`] | the shop that is measured |
@@ -17,8 +17,10 @@ mod attack;
 pub mod cli;
 pub mod compare;
 pub mod experiment;
+mod parse;
 pub mod report;
 pub mod sale;
 mod script;
 pub mod target;
+mod threshold;
 pub mod throughput;

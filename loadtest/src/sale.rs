@@ -1,23 +1,26 @@
 //! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
 //!
-//! All options of goose work here. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
+//! The options of goose work here. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
 //! After goose's metrics come the audit of all events and the verdict, as in `loadtest compare`.
+
+mod schedule;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{anyhow, ensure};
 use buyers::{Plan, Progress, RunId, judge, round};
-use goose::config::GooseConfiguration;
 use goose::prelude::*;
-use serde_json::json;
+use goose::test_plan::TestPlanStepAction;
+use service_kit::input::without_password;
 
 use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
-use crate::report;
-use crate::script::{Script, USERS_MAX};
+use crate::script::Script;
 use crate::target::Target;
+use crate::threshold::Threshold;
+use crate::{parse, report};
 
 /// Between the purchases of a user.
 const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1500)];
@@ -39,12 +42,14 @@ impl Sale {
 /// Runs the sale and the audit, and returns the exit status.
 #[allow(clippy::print_stdout)]
 pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
+    let goose = &args.goose;
+    if goose.list || goose.scenarios_list || goose.version || goose.render_report.is_some() {
+        // With these options goose sends no buyer, so it needs no shop.
+        let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
+        return attack::run(args.goose, buyer(nothing)).await.map(|_| 0);
+    }
     let script = args.script.as_deref().map(Script::read).transpose()?;
-    let thresholds = script.as_ref().map_or(&[][..], |script| &script.thresholds);
-    let mut config = with_users(args.goose, script.as_ref())?;
-    config
-        .threshold
-        .extend(thresholds.iter().filter_map(|threshold| Some(threshold.rule_of_goose()?.to_owned())));
+    let mut config = schedule::apply(args.goose, script.as_ref())?;
     // A missed threshold does not end the sale, so that the audit sees all of it.
     config.no_threshold_abort = true;
     let mut plan = Plan {
@@ -54,13 +59,20 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
         storm: None,
         ..Plan::new(RunId::fresh(), args.strategy)
     };
-    if let Some(seconds) = &config.timeout {
-        let timeout = seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        plan.request_timeout = timeout.context("--timeout is a number of seconds")?;
+    if let Some(time) = config.timeout.take() {
+        plan.request_timeout = parse::seconds(&time).map_err(|why| anyhow!("--timeout {time}: {why}"))?;
+        ensure!(!plan.request_timeout.is_zero(), "--timeout must be longer than 0 seconds");
     }
+    let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
+    for rule in config.threshold {
+        thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
+    }
+    config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
     args.shop.target = args.shop.target.or(config.host.take());
     let target = Target::open(&args.shop).await?;
-    config.host = Some(target.shop.base().to_owned());
+    config.host = Some(without_password(target.shop.base()));
+    let planned_buyers =
+        config.iterations.filter(|&n| n > 0).zip(config.users).map(|(n, users)| n.saturating_mul(users));
 
     let purchases = Purchases::new(&target.shop, plan.request_timeout);
     let sale = Arc::new(Sale { plan: plan.clone(), next_buyer: AtomicU32::new(0), purchases });
@@ -78,6 +90,7 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let failed = metrics.thresholds.iter().filter(|rule| !rule.passed);
     let mut missed: Vec<_> = failed.map(|rule| format!("{}, it was {}", rule.rule, rule.observed)).collect();
     missed.extend(thresholds.iter().filter_map(|threshold| threshold.missed_by(&report)));
+    let is_cut_short = is_cut_short(&metrics, planned_buyers, report.buyers as usize);
     let money = report.charge_strategy.unwrap_or(plan.charge_strategy());
     let strategies = [judge::strategy(args.strategy, vec![report])];
     println!("\n{}", report::table(&strategies));
@@ -88,37 +101,18 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     for threshold in &missed {
         println!("threshold missed: {threshold}");
     }
-    Ok(judge::exit_status(&strategies, !missed.is_empty()))
+    let status = judge::exit_status(&strategies, !missed.is_empty());
+    ensure!(status != 0 || !is_cut_short, "the sale was stopped before its end");
+    Ok(status)
+}
+
+/// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end "canceling", too.
+fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
+    let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
+    goose::is_killswitch_triggered() || planned_buyers.map_or(is_canceled, |planned| buyers < planned)
 }
 
 fn buyer(buy: Transaction) -> Scenario {
     let scenario = scenario!("buyer").register_transaction(buy.set_name("buy a ticket"));
     scenario.set_wait_time(PAUSE[0], PAUSE[1]).expect("the shorter pause comes first")
-}
-
-/// Sets how many users buy, and when. Without a script or goose's own options, 50 users buy for 30 seconds.
-fn with_users(config: GooseConfiguration, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
-    // The test plan is a private field of goose.
-    let mut fields = serde_json::to_value(config)?;
-    if let Some(script) = script
-        && fields["test_plan"].is_null()
-    {
-        fields["test_plan"] = json!({ "steps": script.steps(), "current": 0 });
-    }
-    let steps: Option<Vec<(usize, u64)>> = serde_json::from_value(fields["test_plan"]["steps"].clone())?;
-    let mut config: GooseConfiguration = serde_json::from_value(fields)?;
-    let users = steps.iter().flatten().map(|(users, _)| *users).chain(config.users).max().unwrap_or(0);
-    ensure!(users <= USERS_MAX as usize, "{users} users are too many: at most {USERS_MAX}");
-    if steps.is_none() {
-        config.users.get_or_insert(50);
-        if config.iterations.is_none() {
-            config.run_time.get_or_insert_with(|| "30s".to_owned());
-            // Otherwise the thresholds would not see the errors that happen while the users arrive.
-            config.no_reset_metrics = true;
-        }
-        if config.increase_time.is_none() {
-            config.increase_rate.get_or_insert_with(|| "10".to_owned());
-        }
-    }
-    Ok(config)
 }

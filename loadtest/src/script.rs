@@ -1,24 +1,23 @@
 //! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual users, and
 //! thresholds. `loadtest/scripts` has examples.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 
-use anyhow::{Context as _, ensure};
-use buyers::RoundReport;
+use anyhow::{Context as _, anyhow, ensure};
 use serde::Deserialize;
 use ticketing_types::ChargeStrategy;
+use toml::Value;
+
+use crate::parse;
+use crate::threshold::Threshold;
 
 /// Most virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;
 
-/// The numbers of the audit that a threshold can name.
-type Count = (&'static str, fn(&RoundReport) -> i64);
-const COUNTS: [Count; 4] = [
-    ("oversold", |report| report.oversold),
-    ("undersold", |report| report.undersold),
-    ("double_charged", |report| report.double_charged),
-    ("sold", |report| report.sold),
-];
+/// The largest script file.
+const SIZE_MAX_KIB: u64 = 64;
 
 /// A script.
 #[derive(Debug, Deserialize)]
@@ -31,102 +30,72 @@ pub(crate) struct Script {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a stage such as { duration = \"10s\", target = 50 }")]
 struct Stage {
     duration: Time,
     target: Users,
 }
 
-/// Milliseconds, written as `90s` or `2m30s`.
+/// Milliseconds, written as `1.5s`, `2m30s`, or a number of seconds.
 #[derive(Debug, Deserialize)]
-#[serde(try_from = "String")]
+#[serde(try_from = "Value")]
 struct Time(u64);
 
-impl TryFrom<String> for Time {
+impl TryFrom<Value> for Time {
     type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        match goose::util::parse_timespan(&text) {
-            Some(seconds) => Ok(Self((seconds as u64).saturating_mul(1000))),
-            None => Err(format!("`{text}` is not a duration: write `30s` or `2m30s`")),
-        }
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = text_of(value);
+        let time = parse::seconds(&text).map_err(|why| format!("`{text:.60}` is not a duration: {why}"))?;
+        Ok(Self(time.as_millis() as u64))
     }
 }
 
 /// The number of virtual users at the end of a stage.
 #[derive(Debug, Deserialize)]
-#[serde(try_from = "u64")]
+#[serde(try_from = "Value")]
 struct Users(u64);
 
-impl TryFrom<u64> for Users {
+impl TryFrom<Value> for Users {
     type Error = String;
-    fn try_from(users: u64) -> Result<Self, String> {
-        if users > USERS_MAX.into() {
-            return Err(format!("{users} virtual users are too many: at most {USERS_MAX}"));
+    fn try_from(value: Value) -> Result<Self, String> {
+        match text_of(value).trim().parse::<u64>() {
+            Ok(users) if users <= USERS_MAX.into() => Ok(Self(users)),
+            Ok(users) => Err(format!("{users} virtual users are too many: at most {USERS_MAX}")),
+            Err(_) => Err(format!("`target` is a whole number of virtual users, from 0 to {USERS_MAX}")),
         }
-        Ok(Self(users))
     }
 }
 
-/// A condition on the result of a sale.
-#[derive(Debug, Deserialize)]
-#[serde(try_from = "String")]
-pub(crate) enum Threshold {
-    /// A count of the audit must have this value.
-    Count(Count, i64),
-    /// A rule on latencies or errors, judged by goose.
-    Goose(String),
-}
-
-impl TryFrom<String> for Threshold {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        if let [name, "==", number] = text.split_whitespace().collect::<Vec<_>>()[..]
-            && let Some(count) = COUNTS.into_iter().find(|count| count.0 == name)
-            && let Ok(number) = number.parse()
-        {
-            return Ok(Self::Count(count, number));
-        }
-        if text.parse::<goose::threshold::Threshold>().is_ok() {
-            return Ok(Self::Goose(text));
-        }
-        let counts = COUNTS.map(|count| count.0).join(", ");
-        Err(format!(
-            "`{text}` is not a threshold: write `oversold == 0` (or {counts}), `p99 < 500` (milliseconds) or `error-rate < 1` \
-             (percent)"
-        ))
-    }
-}
-
-impl Threshold {
-    /// Returns the rule if goose judges it.
-    pub(crate) fn rule_of_goose(&self) -> Option<&str> {
-        match self {
-            Self::Goose(rule) => Some(rule),
-            Self::Count(..) => None,
-        }
-    }
-
-    /// Returns the threshold and the real number, if the report misses it.
-    pub(crate) fn missed_by(&self, report: &RoundReport) -> Option<String> {
-        match self {
-            Self::Count((name, of), wanted) if of(report) != *wanted => {
-                Some(format!("{name} == {wanted}, it was {}", of(report)))
-            }
-            _ => None,
-        }
+/// A number means the same with and without quotes.
+fn text_of(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        Value::Integer(number) => number.to_string(),
+        Value::Float(number) => format!("{number:?}"),
+        other => other.type_str().to_owned(),
     }
 }
 
 impl Script {
     /// Reads a script file. An error names the line.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
-        let text =
-            std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        Self::parse(&text).with_context(|| format!("{} is not a script", path.display()))
+        let (name, size_max) = (path.display(), SIZE_MAX_KIB * 1024);
+        let mut bytes = Vec::new();
+        // Not the size that the file reports: a pipe has none.
+        let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
+        let size = read.with_context(|| format!("cannot read {name}"))?;
+        ensure!(size as u64 <= size_max, "{name} is too large: a script has at most {SIZE_MAX_KIB} KiB");
+        let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
+        let text = text.with_context(|| format!("{name} is not UTF-8 text: save it as UTF-8"))?;
+        Self::parse(text).with_context(|| format!("{name} is not a script"))
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
-        let script: Self = toml::from_str(text)?;
+        // The full message of the library repeats the line, however long it is.
+        let script: Self = toml::from_str(text).map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            anyhow!("line {}: {:.300}", before.filter(|&byte| byte == b'\n').count() + 1, error.message())
+        })?;
         ensure!(script.stages.iter().any(|stage| stage.target.0 > 0), "no stage has virtual users");
         Ok(script)
     }
@@ -162,6 +131,28 @@ mod tests {
         assert_eq!(Script::parse(script).expect("a script").steps(), [(50, 10_000), (0, 60_000)]);
         let without_end = Script::parse("stages = [{ duration = '10s', target = 50 }]").expect("a script");
         assert_eq!(without_end.steps(), [(50, 10_000), (0, 0)]);
+    }
+
+    #[test]
+    fn a_stage_may_take_a_fraction_of_a_second() {
+        let script = "stages = [{ duration = '1.5s', target = '5' }, { duration = '500ms', target = 0 }]";
+        assert_eq!(Script::parse(script).expect("a script").steps(), [(5, 1500), (0, 500)]);
+    }
+
+    #[test]
+    fn a_wrong_type_is_explained_without_the_names_of_rust() {
+        assert!(refused("stages = [5]").contains("expected a stage such as"));
+        assert!(
+            refused("stages = [{ duration = '1s', target = -1 }]").contains("`target` is a whole number")
+        );
+    }
+
+    #[test]
+    fn a_large_file_gets_a_short_refusal() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        file.as_file().set_len(21_000_000).expect("a size");
+        let error = format!("{:#}", Script::read(file.path()).expect_err("too large"));
+        assert!(error.ends_with("a script has at most 64 KiB"));
     }
 
     #[test]

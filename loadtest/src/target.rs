@@ -1,12 +1,14 @@
 //! The shop that is measured: a running one, or the program `last-ticket` beside this program, started for the measurement.
 //!
-//! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped.
+//! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped, and
+//! when this program ends in any way.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::Context as _;
-use buyers::Shop;
+use buyers::{RunId, Shop, Tether};
+use service_kit::input::{http_url, with_scheme, without_password};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -34,18 +36,19 @@ pub struct Target {
     pub shop: Shop,
     /// Its description for reports.
     pub name: String,
-    started: Option<(Child, TempDir)>,
+    started: Option<(Child, Tether, TempDir)>,
 }
 
 impl Target {
     /// Connects to the running shop that the flags name. Without one, starts the program beside this one.
     pub async fn open(args: &ShopArgs) -> anyhow::Result<Self> {
-        if let Some(url) = &args.target {
+        if let Some(url) = given(&args.target) {
             anyhow::ensure!(
                 args.lock_pass_on.is_none(),
                 "--lock-pass-on-ms cannot change a running shop: start that shop with this flag"
             );
-            return Self::connect(args, url, format!("the shop at {url}"), None);
+            let url = http_url(url).map_err(anyhow::Error::msg)?;
+            return Self::connect(args, &url, format!("the shop at {}", without_password(&url)), None);
         }
         let program = std::env::current_exe()?.with_file_name("last-ticket");
         anyhow::ensure!(
@@ -72,28 +75,11 @@ impl Target {
         for (flag, count) in PORTS {
             command.args([flag, &free.by_ref().take(count).collect::<Vec<_>>().join(",")]);
         }
-        if let Some(server) = &args.database_url {
-            // New databases for each shop, because the fencing tokens of a new lock cluster start from 1.
-            let name = format!("loadtest_{}_{}", std::process::id(), ports[0]);
-            command.args(["--database-url", &format!("{}/{name}", server.trim_end_matches('/'))]);
-        }
-        let servers = [
-            ("--redis-url", &args.redis_url),
-            ("--etcd-urls", &args.etcd_urls),
-            ("--consul-url", &args.consul_url),
-        ];
-        for (flag, url) in servers {
-            command.args(url.iter().flat_map(|url| [flag, url]));
-        }
-        let mut process = command
-            .env("RUST_LOG", "error")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            // Ctrl-C goes to a whole process group. This program stops the shop when it has finished with it.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()
-            .with_context(|| format!("cannot start {}", program.display()))?;
+        // Variables, because other users of this machine can read a command line, and a URL may contain a password.
+        command.envs(servers(args)?).env("RUST_LOG", "error").stdout(Stdio::piped());
+        let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
+        let mut process =
+            tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?;
@@ -104,13 +90,18 @@ impl Target {
         };
         // Read on: the program would fail if its output were closed.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-        let database = if args.database_url.is_some() { "PostgreSQL" } else { "SQLite" };
+        let database = if given(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
         let passing = match args.lock_pass_on.map(|time| time.as_millis()) {
             None => String::new(),
             Some(0) => " that does not pass locks on".to_owned(),
             Some(ms) => format!(" that passes a lock on for {ms} ms"),
         };
-        Self::connect(args, &url, format!("a new shop on {database}{passing}"), Some((process, files)))
+        Self::connect(
+            args,
+            &url,
+            format!("a new shop on {database}{passing}"),
+            Some((process, tether, files)),
+        )
     }
 
     /// Returns the most memory that a started shop has had in RAM, in megabytes. Only Linux reports it.
@@ -125,9 +116,53 @@ impl Target {
         args: &ShopArgs,
         url: &str,
         name: String,
-        started: Option<(Child, TempDir)>,
+        started: Option<(Child, Tether, TempDir)>,
     ) -> anyhow::Result<Self> {
         let shop = Shop::new(url)?.authorized(args.presenter.authorization()?);
         Ok(Self { shop, name, started })
+    }
+}
+
+/// Returns the variables that name the servers of a new shop.
+fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
+    let mut variables = Vec::new();
+    if let Some(server) = given(&args.database_url) {
+        let server = with_scheme("postgres", server);
+        anyhow::ensure!(
+            server.starts_with("postgres"),
+            "--database-url is a PostgreSQL server: postgres://USER@HOST:PORT. Leave it out for SQLite"
+        );
+        // New databases for each shop, so that no measurement sees the data of another one.
+        let name = format!("loadtest_{}", RunId::fresh());
+        variables.push(("DATABASE_URL", service_db::per_service_url(&server, &name)));
+    }
+    variables.extend(given(&args.redis_url).map(|url| ("REDIS_URL", with_scheme("redis", url))));
+    variables.extend(given(&args.consul_url).map(|url| ("CONSUL_URL", with_scheme("http", url))));
+    if let Some(urls) = given(&args.etcd_urls) {
+        let urls: Vec<_> = urls.split(',').map(|url| with_scheme("http", url)).collect();
+        variables.push(("ETCD_URLS", urls.join(",")));
+    }
+    Ok(variables)
+}
+
+/// An empty variable counts as one that is not set.
+fn given(url: &Option<String>) -> Option<&str> {
+    url.as_deref().filter(|url| !url.trim().is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_the_new_database_comes_before_the_query() {
+        for server in ["postgres://me@db?sslmode=require", "me@db/?sslmode=require"] {
+            let args = ShopArgs { database_url: Some(server.to_owned()), ..service_kit::args::defaults() };
+            let url = servers(&args).unwrap().remove(0).1;
+            assert!(
+                url.starts_with("postgres://me@db/loadtest_") && url.ends_with("?sslmode=require"),
+                "{url}"
+            );
+        }
     }
 }

@@ -117,7 +117,10 @@ impl Run<'_> {
         clients: u32,
         is_wanted: fn(&Answer) -> bool,
     ) -> anyhow::Result<Tally> {
-        let time = Duration::from_secs(self.args.seconds.into());
+        let time = match self.args.seconds {
+            0 => self.args.time,
+            seconds => Duration::from_secs(seconds.into()),
+        };
         let (tally, next_buyer) = (RefCell::new(Tally::default()), Cell::new(0));
         let begun = Instant::now();
         let clients = (0..clients).map(async |_| {

@@ -83,7 +83,7 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
 #[tokio::test]
 async fn throughput_sends_no_key_twice() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let words = "throughput --clients 1 --rounds 1 --seconds 1 --strategies raft --measure latency,sales";
+    let words = "throughput --clients 1 --rounds 1 --seconds 200ms --strategies raft --measure latency,sales";
     let (status, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
     assert_eq!((status, toy.replays()), (Some(0), 0));
     assert!(text.contains("sales per second") && !text.contains("not counted"));

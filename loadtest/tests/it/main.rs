@@ -6,6 +6,7 @@
 mod toy;
 
 mod figures;
+mod surroundings;
 
 use std::path::Path;
 use std::process::Output;

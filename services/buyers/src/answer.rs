@@ -242,7 +242,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_refused_connection_is_not_a_timeout() {
-        let client = reqwest::Client::new();
+        let client = service_kit::http_client();
         // Port 1 on loopback: nothing listens there.
         let refused = Answer::read(client.get("http://127.0.0.1:1/").send().await).await;
         assert_eq!(refused.label(), "connection-refused");

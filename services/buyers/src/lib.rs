@@ -32,6 +32,7 @@ pub mod round;
 pub mod shop;
 pub mod stats;
 pub mod storm;
+mod tether;
 
 pub use answer::{Answer, Record};
 pub use burst::Burst;
@@ -42,3 +43,4 @@ pub use plan::{Plan, RunId, StormPlan};
 pub use progress::{Phase, Progress, RoundProgress};
 pub use report::{Medians, RoundReport, StormReport, StrategyReport, StrategyVerdict};
 pub use shop::{Shop, ShopError};
+pub use tether::Tether;

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use serde::de::DeserializeOwned;
+use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::inventory::{CreateEvent, EventName, EventView, Ticket};
@@ -51,8 +52,7 @@ impl Shop {
     /// The shop at this address (`http://127.0.0.1:8080`). Its HTTP client opens a connection for every buyer, and makes no
     /// retries that the records would not show.
     pub fn new(base: &str) -> Result<Self, ShopError> {
-        let http = reqwest::Client::builder()
-            .no_proxy()
+        let http = service_kit::http_client_builder()
             .redirect(reqwest::redirect::Policy::none())
             .pool_max_idle_per_host(4096)
             .tcp_nodelay(true)
@@ -60,7 +60,7 @@ impl Shop {
             .build()
             .map_err(|error| ShopError::Unreachable {
                 what: "creating an HTTP client",
-                base: base.into(),
+                base: without_password(base),
                 cause: error.to_string(),
             })?;
         Ok(Self { http, base: base.trim_end_matches('/').to_owned(), authorization: None })
@@ -287,8 +287,8 @@ impl Shop {
     ) -> Result<T, ShopError> {
         let unreachable = |error: reqwest::Error| ShopError::Unreachable {
             what,
-            base: self.base.clone(),
-            cause: error.to_string(),
+            base: without_password(&self.base),
+            cause: error.without_url().to_string(),
         };
         let response = request.timeout(TIMEOUT).send().await.map_err(unreachable)?;
         let status = response.status();

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop};
+use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_kit::peer::Call;
-use service_kit::{CallError, Peer, http_client};
+use service_kit::{CallError, Peer, http_client, input};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, Strategy};
@@ -46,6 +46,8 @@ pub(super) struct Bench {
     /// The shop that was started for this lab, its settings, and the folder of its data.
     pub(super) own: Option<(Suite, SuiteConfig, TempDir)>,
     has_isolated: AtomicBool,
+    /// For all programs that the lab starts.
+    pub(super) tether: Tether,
 }
 
 impl Bench {
@@ -53,7 +55,8 @@ impl Bench {
     pub(super) async fn open(args: &LabArgs, needs_own: bool) -> anyhow::Result<Self> {
         let say = |word: Word| word[args.lang as usize];
         let mut own = None;
-        let url = match &args.target {
+        let target = args.target.as_deref().map(input::http_url).transpose().map_err(anyhow::Error::msg)?;
+        let url = match &target {
             Some(url) if !needs_own => url.clone(),
             target => {
                 target.iter().for_each(|_| say_line!("{}", say(words::NOT_TARGET)));
@@ -67,15 +70,31 @@ impl Bench {
             }
         };
         let peer = |url: &String| Peer::new(&http_client(), "the shop", std::slice::from_ref(url), TIMEOUT);
-        let stage = args.target.as_ref().unwrap_or(&url);
-        say_line!("{} {stage}/{}", say(words::WATCH), ["", "?lang=es"][args.lang as usize]);
+        let stage = target.as_ref().unwrap_or(&url);
+        say_line!(
+            "{} {}/{}",
+            say(words::WATCH),
+            input::without_password(stage),
+            ["", "?lang=es"][args.lang as usize]
+        );
         let (door, stage) = (peer(&url)?, peer(stage)?);
         let authorization = args.presenter.authorization()?;
         let headers = authorization.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
         let shop = Shop::new(&url)?.authorized(authorization);
         let has_isolated = AtomicBool::new(false);
         let result = OnceLock::new();
-        let bench = Self { lang: args.lang, shop, door, headers, stage, result, own, has_isolated };
+        let bench = Self {
+            lang: args.lang,
+            shop,
+            door,
+            headers,
+            stage,
+            result,
+            own,
+            has_isolated,
+            tether: Tether::new()?,
+        };
+        let url = input::without_password(&url);
         let faults: Value = bench
             .send(bench.door.get("/v1/faults"))
             .await

@@ -113,15 +113,15 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     std::fs::write(folder.path().join("article.go"), include_str!("../../../../docs/workshop/article.go"))?;
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
-    let build = build.spawn().with_context(|| bench.say(GET_GO))?;
+    let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;
     say_line!("{}", bench.say(COMPILING)); // the first time, Go also compiles its library
     let built = build.wait_with_output().await?;
     ensure!(built.status.success(), "go build article.go: {}", String::from_utf8_lossy(&built.stderr));
     let urls = lock_urls(bench).await?.join(",");
     let lock = async || {
         let mut program = Command::new(folder.path().join("article"));
-        program.env("LOCK_URLS", &urls).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut program = program.spawn()?;
+        program.env("LOCK_URLS", &urls).stderr(Stdio::piped());
+        let mut program = bench.tether.spawn(&mut program)?;
         let mut log = BufReader::new(program.stderr.take().context("stderr is a pipe")?).lines();
         while !log.next_line().await?.context("article.go got no lock")?.contains("lock acquired") {}
         anyhow::Ok(program)

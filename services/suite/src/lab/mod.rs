@@ -53,7 +53,7 @@ pub struct LabArgs {
     lang: Lang,
 
     /// URL of the front door of a running shop [default: starts a shop on free ports, with its data in a temporary folder]
-    #[arg(long, env = "LAB_TARGET", value_name = "URL")]
+    #[arg(long, env = "LAB_TARGET", hide_env_values = true, value_name = "URL")]
     target: Option<String>,
 
     /// The presenter's token of that front door.

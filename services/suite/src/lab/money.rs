@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use buyers::{Order, Shop};
+use buyers::{Order, Shop, Tether};
 use ticketing_types::billing::Card;
 use ticketing_types::{PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -36,7 +36,7 @@ pub(super) async fn reply_lost(bench: &Bench) -> anyhow::Result<bool> {
 pub(super) async fn crash(bench: &Bench) -> anyhow::Result<bool> {
     let (_, config, _) = bench.own.as_ref().context("this lab needs its own shop")?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
-    let (mut checkout, url) = start_checkout(config).await?;
+    let (mut checkout, url) = start_checkout(config, &bench.tether).await?;
     let fault = "checkout.after-authorize=exit".parse().map_err(anyhow::Error::msg)?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
     let died = Instant::now();
@@ -62,23 +62,21 @@ pub(super) async fn crash(bench: &Bench) -> anyhow::Result<bool> {
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.
-async fn start_checkout(config: &SuiteConfig) -> anyhow::Result<(Child, String)> {
+async fn start_checkout(config: &SuiteConfig, tether: &Tether) -> anyhow::Result<(Child, String)> {
     let urls = |ports: &[u16]| {
         ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
     };
     let database = format!("sqlite://{}", config.data_dir.join("checkout.db").display());
-    let mut process = Command::new(std::env::current_exe()?)
+    let mut command = Command::new(std::env::current_exe()?);
+    command
         .args(["checkout", "--listen", "127.0.0.1:0", "--instance", "checkout-3", "--enable-faults"])
         .args(["--database-url", &database])
         .args(["--inventory-urls", &urls(&config.ports.inventory)])
         .args(["--billing-urls", &urls(&config.ports.billing)])
         .args(["--lock-urls", &urls(&config.ports.lock_clients)])
-        .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .context("cannot start a third checkout")?;
+        .stderr(Stdio::null());
+    let mut process = tether.spawn(&mut command).context("cannot start a third checkout")?;
     let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
     let ready = lines.next_line().await?.context("the third checkout ended before it was ready")?;
     let url = ready.strip_prefix("ready ").context("the third checkout did not print its address")?;

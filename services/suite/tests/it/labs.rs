@@ -99,7 +99,7 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_the_target_shows_the_result() {
     let suite = AllInOne::on_sqlite().await;
-    let target = format!("http://127.0.0.1:{}", suite.door.ports().front_door);
+    let target = format!("127.0.0.1:{}", suite.door.ports().front_door);
     tokio::task::spawn_blocking(move || shows_its_effect(&["6", "--target", &target])).await.unwrap();
     let mut stream = suite.door.request(Method::GET, "/v1/stream").send().await.unwrap();
     let mut text = String::new();
@@ -113,8 +113,9 @@ async fn the_page_of_the_target_shows_the_result() {
 #[test]
 fn a_lab_without_an_answer_of_its_target_says_so() {
     let port = testkit::free_ports(1)[0];
-    let run = lab(&["1", "--no-pause", "--target", &format!("http://127.0.0.1:{port}")]);
+    let run = lab(&["1", "--no-pause", "--target", &format!("http://me:hunter2@127.0.0.1:{port}")]);
     assert_eq!(run.status.code(), Some(3));
     let said = String::from_utf8_lossy(&run.stderr);
     assert!(said.contains("no shop answers there"), "{said}");
+    assert!(!said.contains("hunter2") && !String::from_utf8_lossy(&run.stdout).contains("hunter2"), "{said}");
 }

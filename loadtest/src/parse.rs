@@ -1,0 +1,67 @@
+//! Parses the values of flags and scripts as people type them. Each error says which forms are accepted.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use goose::test_plan::TestPlan;
+use service_kit::input;
+use ticketing_types::{Invalid, Strategy};
+
+const TIME_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const MEASURING_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// Parses comma-separated names, or `all`.
+pub(crate) fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
+    if text.trim().eq_ignore_ascii_case("all") {
+        return Ok(T::value_variants().to_vec());
+    }
+    let values: Result<_, _> = text.split(',').map(|name| T::from_str(name.trim(), true)).collect();
+    values.map_err(|_| {
+        let known = T::value_variants().iter().filter_map(T::to_possible_value);
+        let known: Vec<_> = known.map(|value| value.get_name().to_owned()).collect();
+        format!("known names are {}", known.join(", "))
+    })
+}
+
+/// Parses comma-separated strategies, or `all`.
+pub(crate) fn strategies(text: &str) -> Result<Vec<Strategy>, Invalid> {
+    match text.to_lowercase().trim() {
+        "all" => Ok(Strategy::ALL.to_vec()),
+        names => names.split(',').map(|name| name.trim().parse()).collect(),
+    }
+}
+
+/// Parses a duration. A number without a unit means seconds.
+pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
+    duration(text, "s")
+}
+
+/// Parses a duration, and returns its milliseconds. A number without a unit means milliseconds.
+pub(crate) fn milliseconds(text: &str) -> Result<f64, String> {
+    Ok(duration(text, "ms")?.as_secs_f64() * 1000.0)
+}
+
+/// Parses the duration of one measurement of `loadtest throughput`.
+pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
+    let time = Some(seconds(text)?).filter(|time| !time.is_zero() && *time <= MEASURING_TIME_MAX);
+    time.ok_or_else(|| "a measurement takes more than 0 seconds, and at most 10 minutes".to_owned())
+}
+
+/// Parses the steps of `--test-plan`. The parser of goose knows only whole seconds.
+pub(crate) fn test_plan(text: &str) -> Result<TestPlan, String> {
+    let step = |step: &str| {
+        let parts = step.split_once(',').and_then(|(users, time)| Some((users.trim().parse().ok()?, time)));
+        let (users, time) =
+            parts.ok_or("a plan has steps of users and a duration, such as 50,10s;50,1m;0,0s")?;
+        Ok((users, seconds(time)?.as_millis() as usize))
+    };
+    let steps: Result<_, String> = text.trim().trim_end_matches(';').split(';').map(step).collect();
+    Ok(TestPlan { steps: steps?, current: 0 })
+}
+
+fn duration(text: &str, default_unit: &str) -> Result<Duration, String> {
+    let text = text.trim();
+    let unit = if text.parse::<f64>().is_ok() { default_unit } else { "" };
+    let time = input::duration(&format!("{text}{unit}"))?;
+    if time > TIME_MAX { Err("a duration is at most 30 days".to_owned()) } else { Ok(time) }
+}

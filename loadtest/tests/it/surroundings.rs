@@ -1,0 +1,89 @@
+//! `loadtest` among proxies, passwords and signals.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
+
+use crate::toy::ToyShop;
+use crate::{command, loadtest, report, run};
+
+const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 0";
+
+/// Sends a signal when goose has started, and returns the exit status when `loadtest` and its shop have ended.
+async fn status_after(signal: &str, words: &str) -> Option<i32> {
+    let out = tempfile::tempdir().unwrap();
+    let mut command = command(words, out.path());
+    command.env("TMPDIR", out.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = command.spawn().unwrap();
+    let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
+    let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
+    while !output.next_line().await.unwrap().expect("goose starts").contains("users launched") {}
+    let kill = format!("kill -s {signal} {}", process.id().unwrap());
+    assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+    // The shop writes to the same pipe, so the pipe stays open while the shop runs.
+    let closed = async { while log.next_line().await.unwrap().is_some() {} };
+    tokio::time::timeout(Duration::from_secs(20), closed).await.expect("all processes end");
+    process.wait().await.unwrap().code()
+}
+
+#[tokio::test]
+async fn the_shop_ends_when_the_load_test_is_killed() {
+    assert_eq!(status_after("KILL", "sale --users 1").await, None);
+}
+
+#[tokio::test]
+async fn a_run_that_is_cut_short_gives_status_3() {
+    let toy = ToyShop::start(None).await;
+    for words in ["sale --users 1", &format!("{SMALL} --rounds 100")] {
+        for signal in ["INT", "TERM"] {
+            assert_eq!(
+                status_after(signal, &format!("{words} --target {}", toy.base())).await,
+                Some(3),
+                "{words}, {signal}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_list_of_transactions_needs_no_shop() {
+    let out = tempfile::tempdir().unwrap();
+    let (status, text) = loadtest("sale --list --database-url unknown://", out.path()).await;
+    assert_eq!((status, text.contains("buy a ticket")), (Some(0), true));
+}
+
+#[tokio::test]
+async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_password() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_nonblocking(true).unwrap();
+    let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
+    let sale = "sale --users 2 --run-time 500ms --timeout 5s --threshold oversold==0 --report-file sale.html";
+    for words in [sale, &format!("{SMALL} --rounds 1"), "compare --help"] {
+        let mut command = command(words, out.path());
+        command.env("LOADTEST_TARGET", toy.base().replace("http://", "me:hunter2@"));
+        command.envs(["HTTP_PROXY", "http_proxy", "ALL_PROXY"].map(|name| (name, &proxy_url)));
+        command.env_remove("NO_PROXY").env_remove("no_proxy");
+        command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", out.path());
+        let (status, text) = run(&mut command).await;
+        assert_eq!((status, text.contains("hunter2")), (Some(0), false), "{words}");
+    }
+    assert!(proxy.accept().is_err(), "the proxy has got a connection");
+    for file in ["sale.html", "report.html", "report.json"] {
+        assert!(!std::fs::read_to_string(out.path().join(file)).unwrap().contains("hunter2"), "{file}");
+    }
+    assert_eq!(report(out.path())["strategies"][0]["rounds"][0]["sold"], 3);
+}
+
+#[tokio::test]
+async fn an_error_of_goose_names_the_flags() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let (status, text) =
+        loadtest(&format!("sale --iterations 1 --run-time 1s --host {}", toy.base()), out.path()).await;
+    assert_eq!(
+        (status, text.contains("`--run-time`"), text.contains("InvalidOption")),
+        (Some(3), true, false)
+    );
+}
