@@ -93,6 +93,11 @@ impl Grant {
         self.fencing_token
     }
 
+    /// The number of the request in its session, as lists of locks show it.
+    pub fn acquire_id(&self) -> u64 {
+        self.attempt.id.get()
+    }
+
     /// The locks.
     pub fn names(&self) -> &[String] {
         &self.names

@@ -44,14 +44,13 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) fn new(config: &ClientConfig) -> Result<Self, LockError> {
-        let urls: Vec<NodeUrl> = config.urls.iter().map(|url| url.trim_end_matches('/').into()).collect();
+        let urls: Vec<NodeUrl> = config.urls.iter().map(|url| node_url(url)).collect::<Result<_, _>>()?;
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one node"));
         }
-        if let Some(url) = urls.iter().find(|url| reqwest::Url::parse(url).is_err()) {
-            return Err(LockError::invalid("bad-url", format!("{url} is not a URL")));
-        }
-        let http = Client::builder().tcp_nodelay(true).no_proxy().connect_timeout(CONNECT_MAX).build();
+        let builder = || Client::builder().tcp_nodelay(true).no_proxy().connect_timeout(CONNECT_MAX);
+        // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
+        let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
         Ok(Self {
             http: http.map_err(|error| LockError::invalid("http-client", error.to_string()))?,
             token: config.token.clone(),
@@ -179,6 +178,17 @@ impl Transport {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
             _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
         }
+    }
+}
+
+/// Reads the URL of a node. `HOST:PORT` needs no scheme.
+fn node_url(text: &str) -> Result<NodeUrl, LockError> {
+    let text = text.trim().trim_end_matches('/');
+    let lacks_scheme = text.contains(':') && !text.contains("://");
+    let url = if lacks_scheme { format!("http://{text}") } else { text.to_owned() };
+    match reqwest::Url::parse(&url) {
+        Ok(parsed) if matches!(parsed.scheme(), "http" | "https") => Ok(url.into()),
+        _ => Err(LockError::invalid("bad-url", "the URL of a lock node is written http://HOST:PORT")),
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use lock_client::ClientConfig;
+use service_kit::{Secret, input};
 
 /// Use and administer the lock cluster from a shell.
 #[derive(Debug, Parser)]
@@ -33,6 +34,7 @@ pub(crate) struct ClusterArgs {
         long = "url",
         global = true,
         env = "LOCK_URLS",
+        hide_env_values = true,
         value_delimiter = ',',
         default_value = "http://127.0.0.1:8501,http://127.0.0.1:8502,http://127.0.0.1:8503"
     )]
@@ -93,6 +95,12 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<MembersCommand>,
     },
+    /// Removed: it only names its replacement
+    #[command(hide = true, disable_help_flag = true)]
+    Watch {
+        #[arg(allow_hyphen_values = true)]
+        _ignored: Vec<String>,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -131,7 +139,7 @@ pub(crate) struct LockArgs {
     /// The locks to hold together: 1 to 16 names
     #[arg(required = true, num_args = 1..=16)]
     pub(crate) names: Vec<String>,
-    /// How long the lock outlives this process if it is killed: 500ms to 300s
+    /// How long the lock outlives a machine that fails: 500ms to 300s
     #[arg(long, env = "LOCKCTL_TTL", default_value = "5s", value_parser = duration)]
     pub(crate) ttl: Duration,
     /// How long to wait for the lock: 0 to 60s
@@ -165,22 +173,12 @@ fn token(file: Option<&Path>, variable: &str) -> anyhow::Result<Option<String>> 
         }
         None => std::env::var(variable).ok(),
     };
-    let token = token.map(|token| token.trim().to_owned());
-    Ok(token.filter(|token| !token.is_empty()))
+    Ok(token.and_then(Secret::new).map(|token| token.expose().to_owned()))
 }
 
-/// `250ms`, `5s`, `1m`; a bare number is seconds.
+/// Parses a duration. A number without a unit means seconds.
 fn duration(text: &str) -> Result<Duration, String> {
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let number: u64 =
-        number.parse().map_err(|_| format!("{text:?} is not a duration: write 250ms, 5s or 1m"))?;
-    match unit {
-        "ms" => Ok(Duration::from_millis(number)),
-        "" | "s" => Ok(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs).ok_or_else(|| format!("{text} is too long")),
-        _ => Err(format!("{unit:?} is not a unit of time: write ms, s or m")),
-    }
+    text.trim().parse().map(Duration::from_secs).or_else(|_| input::duration(text))
 }
 
 #[cfg(test)]
@@ -198,7 +196,7 @@ mod tests {
         assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(duration("5"), Ok(Duration::from_secs(5)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        for wrong in ["", "s", "-1s", "1h", "1.5s", "99999999999999999999s"] {
+        for wrong in ["", "s", "-1s", "99999999999999999999s"] {
             assert!(duration(wrong).is_err(), "{wrong:?} was accepted");
         }
     }

@@ -29,9 +29,12 @@ pub(crate) async fn restore(
     token_floor: Option<u64>,
     json: bool,
 ) -> anyhow::Result<ExitCode> {
-    let text = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    let backup: Backup =
-        serde_json::from_slice(&text).with_context(|| format!("{} is not a backup", file.display()))?;
+    let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
+    let backup = match bytes.strip_prefix(b"LTBACK01") {
+        Some(binary) => read_binary(binary).context("it is damaged"),
+        None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
+    };
+    let backup = backup.with_context(|| format!("{} is not a backup", file.display()))?;
     let restored = cluster.restore(&backup, token_floor).await?;
     if json {
         say_json(&restored)?;
@@ -40,6 +43,18 @@ pub(crate) async fn restore(
         say_line(format_args!("fencing tokens continue above {floor} (the backup ends at {last})"))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Reads a backup of the release 432e785: the length and the checksum of a header, the header, and the state.
+fn read_binary(bytes: &[u8]) -> Option<Backup> {
+    let (length, bytes) = bytes.split_first_chunk()?;
+    let (header_crc, bytes) = bytes.split_first_chunk()?;
+    let (header, state) = bytes.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let ([_index, last_token, _sessions, _locks, _state_bytes], state_crc): ([u64; 5], u32) =
+        postcard::from_bytes(header).ok()?;
+    let is_whole =
+        crc32fast::hash(header).to_le_bytes() == *header_crc && crc32fast::hash(state) == state_crc;
+    is_whole.then_some(Backup { last_token })
 }
 
 /// Replaces the file as a whole, or not at all.

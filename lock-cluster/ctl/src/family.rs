@@ -1,64 +1,104 @@
-//! Kills a command and its descendants when they are not a process group.
+//! Finds and ends the descendants of this process.
 //!
-//! Each process is held by a descriptor (pidfd), because its id may belong to another process by the time it is killed. A
-//! process that is started later, by one whose parent has ended, is not found.
+//! On Linux, this process adopts each descendant whose parent ends. So none gets away through a new process group, a new
+//! session or a double fork. Other systems give such a process to `init`, and it is not found.
 
-use rustix::process::{Pid, Signal};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
-#[cfg(target_os = "linux")]
-pub(crate) struct Family(Vec<rustix::fd::OwnedFd>);
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, wait};
 
-#[cfg(target_os = "linux")]
-impl Family {
-    /// The process and its present descendants.
-    pub(crate) fn of(head: Pid) -> Self {
-        use rustix::process::{PidfdFlags, pidfd_open};
-        let processes = processes();
-        let mut members = vec![head];
-        let mut next = 0;
-        while let Some(&parent) = members.get(next) {
-            next += 1;
-            let children = processes.iter().filter(|(_, of)| *of == parent.as_raw_nonzero().get());
-            members.extend(children.filter_map(|(pid, _)| Pid::from_raw(*pid)));
+/// The pause between two looks at processes that should end.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Makes this process the parent of its descendants that lose theirs.
+pub(crate) fn adopt_orphans() -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    rustix::process::set_child_subreaper(Some(getpid()))?;
+    Ok(())
+}
+
+/// Collects children that have ended. Returns the status of `child` if it is one of them.
+pub(crate) fn status_of(child: Pid) -> io::Result<Option<WaitStatus>> {
+    while let Some((ended, status)) = wait(WaitOptions::NOHANG)? {
+        if ended == child {
+            return Ok(Some(status));
         }
-        // One that cannot be opened has ended.
-        let open = |pid| pidfd_open(pid, PidfdFlags::empty()).ok();
-        Self(members.into_iter().filter_map(open).collect())
     }
+    Ok(None)
+}
 
-    /// Signals all of them that are still running.
-    pub(crate) fn signal(&self, signal: Signal) {
-        for process in &self.0 {
-            let _ = rustix::process::pidfd_send_signal(process, signal);
+/// Collects children that have ended. Returns whether others are left.
+pub(crate) fn has_children() -> bool {
+    loop {
+        match wait(WaitOptions::NOHANG) {
+            Ok(Some(_)) | Err(Errno::INTR) => {}
+            Ok(None) => return true,
+            Err(_) => return false,
         }
     }
 }
 
-/// All processes, each with its parent.
-#[cfg(target_os = "linux")]
-fn processes() -> Vec<(i32, i32)> {
+/// Sends SIGTERM to the descendants, and after `grace` SIGKILL. Blocks until all have ended, except for the `spared` ones.
+pub(crate) fn end(grace: Duration, spared: &[Pid]) {
+    let kill_at = Instant::now() + grace;
+    if has_children() && !grace.is_zero() {
+        signal(Signal::TERM, spared);
+    }
+    while has_children() && Instant::now() < kill_at {
+        thread::sleep(PAUSE);
+    }
+    // Repeated, because a process can start another one before the signal reaches it.
+    while has_children() && signal(Signal::KILL, spared) {
+        thread::sleep(PAUSE);
+    }
+}
+
+/// Signals the descendants. Returns whether there were any.
+fn signal(signal: Signal, spared: &[Pid]) -> bool {
+    let found = descendants(spared);
+    for &pid in &found {
+        // It has just ended, or it belongs to another user. Then the caller waits for its end.
+        let _ = kill_process(pid, signal);
+    }
+    !found.is_empty()
+}
+
+/// Returns the descendants, parents first, without the `spared` processes and their descendants.
+pub(crate) fn descendants(spared: &[Pid]) -> Vec<Pid> {
+    let mut others = processes();
+    let mut family = vec![getpid()];
+    let mut next = 0;
+    while let Some(&parent) = family.get(next) {
+        next += 1;
+        let children =
+            others.extract_if(.., |(pid, its_parent)| *its_parent == parent && !spared.contains(pid));
+        family.extend(children.map(|(pid, _)| pid));
+    }
+    family.split_off(1)
+}
+
+/// Returns all processes, each with its parent.
+fn processes() -> Vec<(Pid, Pid)> {
+    let pid = |text: &str| Pid::from_raw(text.trim().parse().ok()?);
+    if cfg!(not(target_os = "linux")) {
+        let ps = std::process::Command::new("ps").args(["-A", "-o", "pid=", "-o", "ppid="]).output();
+        let table = ps.ok().and_then(|ps| String::from_utf8(ps.stdout).ok()).unwrap_or_default();
+        let rows = table.lines().filter_map(|line| line.trim().split_once(' '));
+        let all = rows.filter_map(|(child, parent)| pid(child).zip(pid(parent)));
+        // `ps` has listed itself.
+        return all
+            .filter(|(child, _)| rustix::process::test_kill_process(*child) != Err(Errno::SRCH))
+            .collect();
+    }
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter_map(|pid| {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // `pid (name) state parent …`; a name may contain anything, parentheses too.
-        let (_, behind_name) = stat.rsplit_once(')')?;
-        Some((pid, behind_name.split_whitespace().nth(1)?.parse().ok()?))
-    })
-    .collect()
-}
-
-/// On other systems, only the command itself.
-#[cfg(not(target_os = "linux"))]
-pub(crate) struct Family(Pid);
-
-#[cfg(not(target_os = "linux"))]
-impl Family {
-    pub(crate) fn of(head: Pid) -> Self {
-        Self(head)
-    }
-
-    pub(crate) fn signal(&self, signal: Signal) {
-        let _ = rustix::process::kill_process(self.0, signal);
-    }
+    let with_parent = entries.filter_map(|entry| {
+        let child = pid(entry.file_name().to_str()?)?;
+        // `pid (name) state parent …`; a name may contain any byte, parentheses too.
+        let stat = std::fs::read(entry.path().join("stat")).ok()?;
+        let parent = pid(String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(1)?)?;
+        Some((child, parent))
+    });
+    with_parent.collect()
 }

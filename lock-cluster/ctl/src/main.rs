@@ -29,6 +29,7 @@
 mod args;
 mod backup;
 mod family;
+mod keeper;
 mod lock;
 mod members;
 mod out;
@@ -38,6 +39,7 @@ mod table;
 
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::Parser;
 use lock_client::{ClusterClient, LockError};
 
@@ -58,18 +60,24 @@ async fn main() -> ExitCode {
 }
 
 async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let config = args.cluster.client_config()?;
     let json = args.json;
     if let Command::Lock(lock) = args.command {
-        return lock::run(config, lock).await;
+        return match keeper::owner() {
+            Some(owner) => lock::run(args.cluster.client_config()?, lock, owner).await,
+            None => keeper::supervise().context("running the process that holds the lock"),
+        };
     }
-    let cluster = ClusterClient::new(config)?;
+    let cluster = ClusterClient::new(args.cluster.client_config()?)?;
     match args.command {
         Command::Lock(_) => unreachable!("handled above"),
         Command::List { prefix, limit } => show::list(&cluster, &prefix, limit, json).await,
         Command::Show { name } => show::show(&cluster, &name, json).await,
         Command::Break { name, fencing_token } => {
             show::break_lock(&cluster, &name, fencing_token, json).await
+        }
+        Command::Watch { .. } => {
+            eprintln!("lockctl: `watch` was removed: run `watch lockctl list` (see docs/upgrading.md)");
+            Ok(ExitCode::from(2))
         }
         Command::Status => show::status(&cluster, json).await,
         Command::Backup { file } => backup::backup(&cluster, &file, json).await,

@@ -1,34 +1,23 @@
 //! The signals that `lockctl` passes on to its command.
 //!
-//! These are all signals that ask a program to do something, and end it by default. One that was left out would end `lockctl`
-//! alone: the command would continue without the lock.
+//! These are all signals that ask a program to do something, and end it by default.
 //!
 //! A signal that `lockctl` was started to ignore stays ignored, also by the command. That is how `nohup` works, and how a
 //! shell starts commands in the background. Listening to such a signal would replace that setting.
 
 use std::future::poll_fn;
 use std::io;
+use std::process::ExitCode;
 use std::task::Poll;
 
-use rustix::process::Signal;
+use rustix::process::{Signal, WaitStatus};
 use tokio::signal::unix::{self, SignalKind, signal};
 
 pub(crate) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
     pub(crate) fn listen() -> io::Result<Self> {
-        let kinds = [
-            (Signal::INT, SignalKind::interrupt()),
-            (Signal::TERM, SignalKind::terminate()),
-            (Signal::HUP, SignalKind::hangup()),
-            (Signal::QUIT, SignalKind::quit()),
-            (Signal::USR1, SignalKind::user_defined1()),
-            (Signal::USR2, SignalKind::user_defined2()),
-        ];
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored = ignored(&status);
-        let listened = kinds.into_iter().filter(|(name, _)| !is_in(ignored, *name));
-        let listening = listened.map(|(name, kind)| Ok((name, signal(kind)?)));
+        let listening = passed_on().map(|name| Ok((name, signal(SignalKind::from_raw(name.as_raw()))?)));
         listening.collect::<io::Result<_>>().map(Self)
     }
 
@@ -43,9 +32,24 @@ impl Signals {
     }
 }
 
-/// Whether a key of the terminal sends it to the whole process group.
-pub(crate) fn has_a_key(signal: Signal) -> bool {
-    signal == Signal::INT || signal == Signal::QUIT
+/// Returns the signals to listen to.
+pub(crate) fn passed_on() -> impl Iterator<Item = Signal> {
+    let ignored = ignored(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+    let all = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
+    all.into_iter().filter(move |signal| !is_in(ignored, *signal))
+}
+
+/// Whether a key of the terminal has sent the signal. The terminal sends it to the whole process group, so the command has
+/// it already. Only Linux tells a key from `kill`, by the signal's `si_code`.
+pub(crate) fn is_from_keyboard(signal: Signal, code: i32) -> bool {
+    const SI_KERNEL: i32 = 0x80;
+    (signal == Signal::INT || signal == Signal::QUIT) && (code == SI_KERNEL || cfg!(not(target_os = "linux")))
+}
+
+/// Returns the exit code of a process as a shell reports it.
+pub(crate) fn exit_code(status: WaitStatus) -> ExitCode {
+    let code = status.exit_status().or_else(|| status.terminating_signal().map(|signal| 128 + signal));
+    ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
 /// The set of signals that a process ignores, from `/proc/PID/status`; empty on other systems.

@@ -66,9 +66,10 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     let script = "trap '' TERM; echo held; while :; do sleep 0.01; done";
     let command = lockctl(&url, &["lock", "gate", "--ttl", "2s", "--", "sh", "-c", script]);
     let (mut holder, _input) = held(command).await;
-    let pid_of_command =
-        std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", holder.id().expect("it runs")));
-    let pid_of_command = pid_of_command.expect("its children");
+    let child_of =
+        |pid: &str| std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).expect("a child");
+    let keeper = child_of(&holder.id().expect("it runs").to_string());
+    let pid_of_command = child_of(keeper.trim());
     assert!(is_alive(&pid_of_command));
 
     drop(link);

@@ -1,0 +1,125 @@
+//! No process of a command outlives the lock, and the command has the terminal that it would have without `lockctl`.
+#![cfg(target_os = "linux")]
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::time::Duration;
+
+use lock_client::{ClientConfig, LockClient, LockError};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
+use tempfile::TempDir;
+use testkit::eventually;
+use tokio::process::Child;
+use tokio::time::timeout;
+
+use crate::{SOON, Shell, is_alive};
+
+/// Starts a child that ignores SIGTERM, has its own session, and has lost its parent. Then waits for a line.
+const WITH_DAEMON: &str =
+    "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 30' &); read line";
+
+/// `lockctl lock gate` in a new terminal and a new folder.
+struct Job {
+    lockctl: Child,
+    keyboard: Option<File>,
+    dir: TempDir,
+}
+
+impl Job {
+    fn start(shell: &Shell, redirection: &str, script: &str) -> Self {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let terminal = openpt(flags).expect("a terminal");
+        grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is usable");
+        let (dir, exec) = (tempfile::tempdir().expect("a folder"), format!("exec \"$@\" {redirection}"));
+        let starter = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
+        let mut command =
+            shell.command_by(&starter, &["lock", "gate", "--ttl", "2s", "--", "sh", "-c", script]);
+        command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("its other end"));
+        Self { lockctl: command.spawn().expect("it runs"), keyboard: Some(terminal.into()), dir }
+    }
+
+    /// Waits for a line in a file.
+    async fn read(&self, file: &str) -> String {
+        let read =
+            async || fs::read_to_string(self.dir.path().join(file)).ok().filter(|text| text.ends_with('\n'));
+        eventually(SOON, file, read).await
+    }
+
+    fn press(&self, keys: &str) {
+        self.keyboard.as_ref().expect("it is open").write_all(keys.as_bytes()).expect("typed");
+    }
+
+    fn pid(&self) -> Pid {
+        pid(&self.lockctl.id().expect("it runs").to_string())
+    }
+
+    async fn exit_code(&mut self) -> Option<i32> {
+        timeout(SOON, self.lockctl.wait()).await.expect("in time").expect("it ends").code()
+    }
+}
+
+fn pid(text: &str) -> Pid {
+    text.trim().parse().ok().and_then(Pid::from_raw).expect("a process id")
+}
+
+async fn client(shell: &Shell) -> LockClient {
+    LockClient::connect(ClientConfig::new([shell.node.client_url()])).await.expect("a client")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
+    type Ending = fn(&mut Job, Pid);
+    let endings: [(&str, Ending); 7] = [
+        ("the command exits", |job, _| job.press("\n")),
+        ("Ctrl-C", |job, _| job.press("\x03")),
+        ("the terminal closes", |job, _| job.keyboard = None),
+        ("kill", |job, _| kill_process(job.pid(), Signal::TERM).expect("sent")),
+        ("kill -9", |job, _| kill_process(job.pid(), Signal::KILL).expect("sent")),
+        ("kill -9 of the group", |job, _| kill_process_group(job.pid(), Signal::KILL).expect("sent")),
+        ("kill -9 of the keeper", |_, keeper| kill_process(keeper, Signal::KILL).expect("sent")),
+    ];
+    let shell = Shell::start().await;
+    let next = client(&shell).await;
+    let mut survived = Vec::new();
+    for (name, end) in endings {
+        let mut job = Job::start(&shell, "", WITH_DAEMON);
+        let (daemon, keeper) = (job.read("daemon").await, job.read("keeper").await);
+        assert!(is_alive(&daemon));
+        end(&mut job, pid(&keeper));
+        let _grant = next.acquire(&["gate".to_owned()], SOON).await.expect(name);
+        survived.extend(is_alive(&daemon).then_some(name));
+    }
+    assert!(survived.is_empty(), "{survived:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_job_keeps_its_lock() {
+    let shell = Shell::start().await;
+    let mut job = Job::start(&shell, "", WITH_DAEMON);
+    job.read("daemon").await;
+    kill_process_group(job.pid(), Signal::STOP).expect("sent");
+    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(3)).await;
+    kill_process_group(job.pid(), Signal::CONT).expect("sent");
+    assert_eq!(longer_than_ttl.err(), Some(LockError::WaitTimeout));
+    job.press("\n");
+    assert_eq!(job.exit_code().await, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn whatever_its_input_is_a_command_can_ask_at_the_terminal_and_gets_each_signal_once() {
+    let shell = Shell::start().await;
+    let script = "n=0; trap 'n=$((n+1)); echo >signal-$n' INT; trap 'exit $n' TERM; \
+        read word </dev/tty; echo $word >word; while :; do sleep 30 & wait; done";
+    for redirection in ["</dev/null", ""] {
+        let mut job = Job::start(&shell, redirection, script);
+        job.press("yes\n");
+        assert_eq!(job.read("word").await, "yes\n");
+        job.press("\x03");
+        job.read("signal-1").await;
+        kill_process(job.pid(), Signal::INT).expect("sent");
+        job.read("signal-2").await;
+        kill_process(job.pid(), Signal::TERM).expect("sent");
+        assert_eq!(job.exit_code().await, Some(2));
+    }
+}

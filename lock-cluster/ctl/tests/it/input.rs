@@ -1,0 +1,30 @@
+//! Input as people type it, on machines as companies set them up.
+
+use lock_node::Secret;
+
+use crate::{Shell, lockctl};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn urls_durations_and_token_files_work_as_people_write_them() {
+    let shell = Shell::start_with(|config| config.client_token = Secret::new("for clients")).await;
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, "\u{feff}for clients\r\n").expect("written");
+    let url = shell.node.client_url().replace("http://127.0.0.1", "localhost");
+    let args = ["lock", "gate", "--ttl", "1m30s", "--wait", "10.5s", "--", "true"];
+    let mut command = lockctl(&format!("{url}, {url}/"), &args);
+    command.env_remove("LOCK_ADMIN_TOKEN").env("LOCK_CLIENT_TOKEN_FILE", file.path());
+    let output = command.output().await.expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn it_needs_no_certificates_and_follows_no_proxy() {
+    let (shell, empty) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let proxy = format!("http://{}", silent.local_addr().expect("an address"));
+    let mut command = shell.command(&["status"]);
+    command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", empty.path());
+    command.env("HTTP_PROXY", proxy).env_remove("NO_PROXY").env_remove("no_proxy");
+    let output = command.output().await.expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+}
