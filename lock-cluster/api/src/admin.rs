@@ -27,6 +27,9 @@ pub struct Lock {
 /// The holder of a lock. Its session id is a secret: with it, any client could end the session.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Holder {
+    /// The number of the request in its session.
+    #[serde(default)]
+    pub acquire_id: u64,
     /// The label of its session.
     pub label: String,
     /// The token of the grant.
@@ -38,16 +41,23 @@ pub struct Holder {
 /// A session that waits for a lock.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Waiter {
+    /// The number of the request in its session.
+    #[serde(default)]
+    pub acquire_id: u64,
     /// The label of the session.
     pub label: String,
 }
 
 impl From<lock_core::LockView> for Lock {
     fn from(lock: lock_core::LockView) -> Self {
-        let waiters = lock.waiters.into_iter().map(|waiter| Waiter { label: waiter.label.to_string() });
+        let waiters = lock
+            .waiters
+            .into_iter()
+            .map(|waiter| Waiter { acquire_id: waiter.acquire_id.get(), label: waiter.label.to_string() });
         Self {
             name: lock.name.to_string(),
             holder: lock.holder.map(|holder| Holder {
+                acquire_id: holder.acquire_id.get(),
                 label: holder.label.to_string(),
                 fencing_token: holder.fencing_token.get(),
                 held_ms: holder.held_ms,
@@ -68,6 +78,9 @@ pub struct Break {
 /// A grant that was broken.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Broken {
+    /// The number of the request in its session.
+    #[serde(default)]
+    pub acquire_id: u64,
     /// All names of the grant: what was granted together is broken together.
     pub names: Vec<String>,
 }

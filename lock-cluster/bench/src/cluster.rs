@@ -51,7 +51,7 @@ impl Cluster {
             client_ports: ports,
             peer_ports,
             servers: Vec::new(),
-            http: reqwest::Client::builder().no_proxy().build()?,
+            http: service_kit::http_client_builder().build()?,
         };
         for at in 0..MEMBERS {
             let server = cluster.spawn(at)?;

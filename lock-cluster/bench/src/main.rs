@@ -11,6 +11,7 @@
 mod cluster;
 mod etcd;
 mod load;
+mod removed;
 mod report;
 
 use std::path::PathBuf;
@@ -45,8 +46,8 @@ struct Args {
     #[arg(long, env = "LOCK_BENCH_WAITERS", default_value_t = 64, value_parser = clap::value_parser!(u32).range(2..=4096))]
     waiters: u32,
     /// How long each row of the table is measured in each round, in milliseconds; a third of it is added as warm-up
-    #[arg(long, env = "LOCK_BENCH_MEASURE_MS", default_value_t = 3_000, value_parser = clap::value_parser!(u64).range(100..=300_000))]
-    measure_ms: u64,
+    #[arg(long = "measure-ms", env = "LOCK_BENCH_MEASURE_MS", default_value = "3000", value_parser = service_kit::args::ms(100..=300_000))]
+    measure: Duration,
     /// How often the leader of each cluster is killed after the rounds
     #[arg(long, env = "LOCK_BENCH_FAILOVERS", default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=1000))]
     failovers: u32,
@@ -63,7 +64,7 @@ struct Args {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let args = Args::parse();
+    let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
     // Each client needs a connection on both sides.
     rlimit::increase_nofile_limit(u64::MAX).context("raising the limit of open files")?;
     // Whichever ends first, the other is dropped: that kills the servers and deletes their data.
@@ -96,7 +97,7 @@ async fn run(args: &Args) -> anyhow::Result<()> {
             // Another cluster begins in each round, so that neither always runs after the other.
             for turn in 0..clusters.len() {
                 let at = (round + turn) % clusters.len();
-                let measured = Duration::from_millis(args.measure_ms);
+                let measured = args.measure;
                 let sample = load::run(&mut clusters[at], *point, measured).await?;
                 eprintln!(
                     "round {}: {point}  {:<9} {:>6.0} cycles/s",

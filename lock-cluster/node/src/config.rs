@@ -43,6 +43,9 @@ impl std::str::FromStr for Member {
         let malformed = || ConfigError::MalformedMember(text.to_owned());
         let (id, addresses) = text.split_once('=').ok_or_else(malformed)?;
         let (peer_addr, client_addr) = addresses.split_once(',').ok_or_else(malformed)?;
+        // People also write a space after the comma, or paste the URL of a node.
+        let [peer_addr, client_addr] = [peer_addr, client_addr]
+            .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'));
         let has_port = |addr: &str| {
             addr.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
         };
@@ -235,6 +238,7 @@ mod tests {
     fn a_member_is_an_id_and_two_addresses() {
         let member: Member = "3=lock-3:8603,lock-3:8503".parse().unwrap();
         assert_eq!(member.client_url(), "http://lock-3:8503");
+        assert_eq!("3=lock-3:8603, http://lock-3:8503/".parse(), Ok(member));
         for text in ["", "3", "3=a:1", "x=a:1,b:2", "3=a,b:2", "3=a:1,b:notaport", "3=:1,b:2"] {
             assert!(text.parse::<Member>().is_err(), "{text:?} was accepted");
         }

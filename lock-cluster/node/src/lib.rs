@@ -46,6 +46,7 @@ pub mod raft;
 pub mod replica;
 pub mod runtime;
 pub mod service;
+mod upgrade;
 
 #[cfg(test)]
 mod cluster_tests;

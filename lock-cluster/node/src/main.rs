@@ -48,6 +48,8 @@ fn main() -> anyhow::Result<()> {
         .build()?;
     let result = runtime.block_on(run(args));
     traces::flush();
+    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many seconds.
+    runtime.shutdown_background();
     result
 }
 

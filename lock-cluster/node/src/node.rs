@@ -24,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::NodeConfig;
 use crate::faults::NodeFaults;
-use crate::http;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
 use crate::raft::peer::{Founding, Key, PeerNetwork, PeerPort, Peers};
@@ -33,6 +32,7 @@ use crate::raft::{Consensus, Identity, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;
+use crate::{http, upgrade};
 
 /// A running member of the cluster.
 pub struct Node {
@@ -55,6 +55,15 @@ impl Node {
     /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Self::start_with(config, SNAPSHOT_EVERY, None)
+    }
+
+    /// Checks that the data directory is this member's, in a format that this version reads. Changes nothing.
+    ///
+    /// # Errors
+    /// It is not.
+    pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
+        let checked = Identity::needs_upgrade(&config.data_dir, config.id).map(drop);
+        checked.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
     }
 
     /// Starts a node that takes a snapshot every `snapshot_every` entries, in the program `host`.
@@ -82,6 +91,7 @@ impl Node {
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
         let in_dir = || format!("opening the data directory {}", dir.display());
+        upgrade::run(dir, config.id).with_context(in_dir)?;
         let identity = Arc::new(Identity::of_directory(dir, config.id).with_context(in_dir)?);
         let log = DiskLog::open(&dir.join("log"), faults.clone()).with_context(in_dir)?;
         identity.log_begun().with_context(in_dir)?;

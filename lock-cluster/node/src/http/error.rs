@@ -12,6 +12,16 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The error answer of a handler.
 pub(crate) struct ApiError(service_kit::Problem);
 
+impl ApiError {
+    /// Adds the member `reason`, if there is one.
+    pub(crate) fn because(self, reason: Option<&str>) -> Self {
+        match reason {
+            Some(reason) => Self(self.0.with("reason", reason)),
+            None => self,
+        }
+    }
+}
+
 impl From<Problem> for ApiError {
     fn from(Problem { reason, detail, leader }: Problem) -> Self {
         let status = StatusCode::from_u16(reason.status()).expect("the table has real statuses");

@@ -132,9 +132,10 @@ pub(crate) async fn break_lock(
     };
     let fencing_token = FencingToken::new(fencing_token);
     match api.service.propose(Command::Break { name, fencing_token }).await? {
-        Reply::Broken { names, .. } => {
-            Ok(Json(Broken { names: names.iter().map(ToString::to_string).collect() }))
-        }
+        Reply::Broken { acquire_id, names, .. } => Ok(Json(Broken {
+            acquire_id: acquire_id.get(),
+            names: names.iter().map(ToString::to_string).collect(),
+        })),
         reply => Err(refused(reply).into()),
     }
 }

@@ -5,10 +5,20 @@ use axum::body::HttpBody;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::StatusCode;
 use lock_api::{Acquire, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Reason};
-use lock_core::{AcquireId, SessionId};
+use lock_core::{AcquireAnswer, AcquireId, EndReason, SessionId};
 use service_kit::{ApiJson, ApiPath};
 
 use super::{Api, ApiError};
+use crate::service::granted;
+
+/// An open session. Only the client that has sent its id gets this answer.
+#[derive(serde::Serialize, utoipa::ToSchema)]
+pub(crate) struct OwnSession {
+    #[schema(value_type = uuid::Uuid)]
+    session_id: SessionId,
+    #[serde(flatten)]
+    opened: Opened,
+}
 
 /// Open a session
 ///
@@ -17,7 +27,7 @@ use super::{Api, ApiError};
     put, path = "/v1/sessions/{session_id}", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path)), request_body = OpenSession,
     responses(
-        (status = 201, body = Opened), (status = 200, body = Opened, description = "it was open before"),
+        (status = 201, body = OwnSession), (status = 200, body = OwnSession, description = "it was open before"),
         (status = 400, description = "invalid-request"), (status = 421, description = "not-leader, with `leader`"),
         (status = 429, description = "too-many-sessions"), (status = 503, description = "no-leader and others, with Retry-After"),
     )
@@ -26,11 +36,11 @@ pub(crate) async fn open(
     State(api): State<Api>,
     ApiPath(session_id): ApiPath<SessionId>,
     ApiJson(open): ApiJson<OpenSession>,
-) -> Result<(StatusCode, Json<Opened>), ApiError> {
+) -> Result<(StatusCode, Json<OwnSession>), ApiError> {
     match api.service.answer(Call::Open(session_id, open)).await? {
         Done::Opened(opened) => {
             let status = if opened.created { StatusCode::CREATED } else { StatusCode::OK };
-            Ok((status, Json(opened)))
+            Ok((status, Json(OwnSession { session_id, opened })))
         }
         other => Err(unexpected(&other)),
     }
@@ -90,7 +100,7 @@ pub(crate) async fn close(
     params(("session_id" = uuid::Uuid, Path)), request_body = Acquire,
     responses(
         (status = 201, body = Granted),
-        (status = 409, description = "lock-held (wait_ms 0), already-released, already-acknowledged, names-differ"),
+        (status = 409, description = "lock-held (wait_ms 0), already-released with `reason`, already-acknowledged, names-differ"),
         (status = 410, description = "session-expired"), (status = 421, description = "not-leader"),
         (status = 429, description = "too-many-unacknowledged, too-many-waiters, …"),
         (status = 503, description = "lock-wait-timeout, no-leader and others"),
@@ -105,7 +115,14 @@ pub(crate) async fn acquire(
     // Escaped: a name may contain a line break.
     span.record("lock.name", tracing::field::debug(acquire.names.to_string()));
     let _connection = api.waiting.begin()?;
-    match api.service.answer(Call::Acquire(session_id, acquire)).await? {
+    let (acquire_id, answer) = (acquire.acquire_id, api.service.acquire_traced(session_id, acquire).await?);
+    let reason = match answer {
+        AcquireAnswer::Ended(EndReason::Released) => Some("released"),
+        AcquireAnswer::Ended(EndReason::Abandoned) => Some("abandoned"),
+        AcquireAnswer::Ended(EndReason::Broken) => Some("broken"),
+        _ => None,
+    };
+    match granted(acquire_id, answer).map_err(|problem| ApiError::from(problem).because(reason))? {
         Done::Granted(granted) => {
             span.record("fencing_token", granted.fencing_token.get());
             Ok((StatusCode::CREATED, Json(granted)))

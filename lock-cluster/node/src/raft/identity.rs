@@ -66,6 +66,8 @@ const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
 const FORMAT: &str = "lock-node 4";
+/// The format of the release 432e785, which `upgrade.rs` converts.
+const FORMAT_2: &str = "lock-node 2";
 const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";
 
@@ -107,6 +109,23 @@ impl Identity {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Whether the directory has an earlier format. Changes nothing.
+    ///
+    /// # Errors
+    /// The directory belongs to another member, or has an unknown format.
+    pub(crate) fn needs_upgrade(dir: &Path, member: u64) -> io::Result<bool> {
+        match fs::read_to_string(dir.join(FILE)) {
+            Ok(text) => parse(&text, member).map(|_| text.lines().next() == Some(FORMAT_2)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Notes that the directory has today's format.
+    pub(crate) fn mark_upgraded(&self) -> io::Result<()> {
+        self.write(true, self.cluster())
     }
 
     /// Notes that the log exists.
@@ -191,12 +210,11 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     let mut lines = text.lines();
     let damaged = || wrong("its identity is damaged");
     match lines.next() {
-        Some(FORMAT) => {}
+        Some(FORMAT | FORMAT_2) => {}
         Some(other) if other.starts_with("lock-node ") => {
             return Err(wrong(&format!(
                 "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log cannot be read. \
-                 Use that version, or give every member of the cluster a new, empty directory: that founds another \
-                 cluster, without the locks of this one and with fencing tokens from 1 on",
+                 It was not changed: start that version",
             )));
         }
         _ => return Err(damaged()),
@@ -318,7 +336,7 @@ mod tests {
         fs::write(dir.path().join(FILE), format!("lock-node 1\nmember 1\ndisk {disk}\n")).unwrap();
         let error = Identity::of_directory(dir.path(), 1).unwrap_err().to_string();
         assert!(error.contains("(lock-node 1; this one writes lock-node 4)"), "{error}");
-        assert!(error.contains("a new, empty directory"), "{error}");
+        assert!(error.contains("start that version"), "{error}");
     }
 
     #[test]

@@ -73,6 +73,14 @@ impl SnapshotStore for SnapshotDir {
     }
 }
 
+/// Copies the snapshot of the release 432e785, if there is one. Its state began with a term, which is not needed any more.
+pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
+    let Some(Snapshot { meta, snapshot }) = read(from)? else { return Ok(()) };
+    let (_term, state) = postcard::take_from_bytes::<u64>(&snapshot).map_err(io::Error::other)?;
+    fs::create_dir_all(to)?;
+    write(to, &Snapshot { meta, snapshot: snapshot.slice_ref(state) })
+}
+
 const FILE: &str = "snapshot";
 const NEW_FILE: &str = "snapshot.new";
 /// Changes with the format.

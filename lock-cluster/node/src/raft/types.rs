@@ -144,9 +144,16 @@ impl Batch {
     /// Decodes the commands. An error means that this program cannot read the log.
     pub fn decode(&self) -> io::Result<BatchContent> {
         let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, what);
+        let unreadable =
+            |error: postcard::Error| invalid(format!("a batch in the log is unreadable: {error}"));
         match self.0.split_first() {
-            Some((&Self::FORMAT, content)) => postcard::from_bytes(content)
-                .map_err(|error| invalid(format!("a batch in the log is unreadable: {error}"))),
+            Some((&Self::FORMAT, content)) => postcard::from_bytes(content).map_err(unreadable),
+            // The release 432e785 also recorded the leader.
+            Some((1, content)) => {
+                let (at, _leader, commands): (_, NodeId, _) =
+                    postcard::from_bytes(content).map_err(unreadable)?;
+                Ok(BatchContent { at, commands })
+            }
             Some((format, _)) => Err(invalid(format!(
                 "a batch in the log has format {format}, this program knows {}",
                 Self::FORMAT

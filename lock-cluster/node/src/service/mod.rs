@@ -112,18 +112,8 @@ impl<R: ServiceRt> LockService<R> {
             }
             Call::Close(session_id) => Command::CloseSession { session_id },
             Call::Release(session_id, acquire_id) => Command::Release { session_id, acquire_id },
-            Call::Acquire(session_id, Acquire { acquire_id, names, wait_ms, traceparent }) => {
-                let span = tracing::debug_span!(
-                    "acquire",
-                    acquire.id = %acquire_id,
-                    lock.name = %names,
-                    fencing_token = Empty,
-                );
-                if let Some(traceparent) = traceparent {
-                    traces::join(&span, "lock-node", Some(&traceparent));
-                }
-                let acquired = self.acquire(session_id, acquire_id, names, wait_ms).instrument(span).await?;
-                return granted(acquire_id, acquired);
+            Call::Acquire(session_id, acquire) => {
+                return granted(acquire.acquire_id, self.acquire_traced(session_id, acquire).await?);
             }
         };
         match self.propose(command).await? {
@@ -134,6 +124,25 @@ impl<R: ServiceRt> LockService<R> {
             Reply::Released | Reply::Refused(Refusal::Acknowledged) => Ok(Done::Released),
             reply => Err(refused(reply)),
         }
+    }
+
+    /// Runs [`LockService::acquire`] as a part of the client's trace.
+    pub(crate) async fn acquire_traced(
+        &self,
+        session_id: SessionId,
+        acquire: Acquire,
+    ) -> Result<AcquireAnswer, Problem> {
+        let Acquire { acquire_id, names, wait_ms, traceparent } = acquire;
+        let span = tracing::debug_span!(
+            "acquire",
+            acquire.id = %acquire_id,
+            lock.name = %names,
+            fencing_token = Empty,
+        );
+        if let Some(traceparent) = traceparent {
+            traces::join(&span, "lock-node", Some(&traceparent));
+        }
+        self.acquire(session_id, acquire_id, names, wait_ms).instrument(span).await
     }
 
     /// Puts a command into the leader's next batch, and waits until it is applied.
@@ -284,7 +293,7 @@ impl Drop for AbandonOnDrop {
 }
 
 /// The answer to an acquire that has ended.
-fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
+pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
     let over = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
         AcquireAnswer::Granted { fencing_token, names } => {

@@ -98,6 +98,7 @@ async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
     cluster.nothing_is_left().await;
     let again = other.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
     assert_eq!(again["detail"], "this acquisition was given up, because its client disconnected");
+    assert_eq!(again["reason"], "abandoned");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -121,6 +122,7 @@ async fn the_same_acquire_id_is_answered_alike_by_every_node() {
     session.release(1).await.expect(204);
     let over = session.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
     assert_eq!(over["detail"], "this acquisition was released and will not hold again");
+    assert_eq!(over["reason"], "released");
     session.keep_alive(Some(1)).await.expect(200);
     session.acquire(1, &["gate"], 0).await.expect_problem(409, "already-acknowledged");
     session.release(1).await.expect(204);

@@ -16,6 +16,7 @@ async fn opening_again_is_the_same_session_and_closing_again_is_no_error() {
     let open = json!({ "ttl_ms": 5000, "label": "first" });
     let first = cluster.api.lead(Method::PUT, &path, Some(&open)).await.expect(201);
     assert_eq!(first["ttl_ms"], 5000);
+    assert_eq!(first["session_id"].as_str(), path.rsplit('/').next());
     let other = json!({ "ttl_ms": 9000, "label": "second" });
     let again = cluster.api.lead(Method::PUT, &path, Some(&other)).await.expect(200);
     assert_eq!(again["ttl_ms"], 5000, "the first open decides");
@@ -115,6 +116,9 @@ async fn no_answer_to_another_client_contains_a_session_id() {
         other.acquire(1, &["gate"], 0).await.expect_problem(409, "lock-held"),
     ];
     answers.push(json!(admin.break_lock("gate", token).await.expect("broken")));
+    for request in [&answers[1]["holder"], &answers[1]["waiters"][0], &answers[4]] {
+        assert_eq!(request["acquire_id"], 1, "it is no secret");
+    }
     for answer in answers {
         for session in [&holder, &waiter] {
             assert!(!answer.to_string().contains(&session.id.to_string()), "{answer}");

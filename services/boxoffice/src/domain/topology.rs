@@ -167,7 +167,7 @@ mod tests {
         let lock = |name: &str, waiting: usize| Lock {
             name: name.into(),
             holder: None,
-            waiters: vec![Waiter { label: String::new() }; waiting],
+            waiters: vec![Waiter { acquire_id: 1, label: String::new() }; waiting],
             waiters_total: waiting,
         };
         let locks = vec![lock("payment/0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968", 0), lock("event/e", 40)];

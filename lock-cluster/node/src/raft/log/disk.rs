@@ -48,22 +48,26 @@ pub struct DiskLog {
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
-        std::fs::create_dir_all(dir)?;
-        let shown = dir.display();
-        let dir = dir.to_str().ok_or_else(|| {
-            io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8")
-        })?;
-        let mut config = Config::new(dir);
-        config.wal.flush_batch_wait = Some(Duration::ZERO);
-        config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
-        config.wal.chunk_max_records = Some(CHUNK_RECORDS_MAX);
-        config.wal.read_buffer_size = Some(REPLAY_BUFFER_BYTES);
-        config.wal.truncate_incomplete_record = Some(true);
-        config.log_cache_capacity = Some(CACHE_BYTES_MAX);
-        let log = RaftLog::open(Arc::new(config))
-            .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))?;
-        Ok(Self { log, faults })
+        Ok(Self { log: open(dir)?, faults })
     }
+}
+
+/// Opens the files in `dir`, whose records have the types `T`.
+pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
+    std::fs::create_dir_all(dir)?;
+    let shown = dir.display();
+    let dir = dir.to_str().ok_or_else(|| {
+        io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8")
+    })?;
+    let mut config = Config::new(dir);
+    config.wal.flush_batch_wait = Some(Duration::ZERO);
+    config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
+    config.wal.chunk_max_records = Some(CHUNK_RECORDS_MAX);
+    config.wal.read_buffer_size = Some(REPLAY_BUFFER_BYTES);
+    config.wal.truncate_incomplete_record = Some(true);
+    config.log_cache_capacity = Some(CACHE_BYTES_MAX);
+    RaftLog::open(Arc::new(config))
+        .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
 }
 
 impl LogDevice for DiskLog {
@@ -148,7 +152,7 @@ impl Types for DiskTypes {
 }
 
 /// Called on the writer thread after the fsync.
-struct OnFlush {
+pub(super) struct OnFlush {
     done: Flushed,
     /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk does.
     delay: Option<Duration>,
@@ -166,7 +170,7 @@ impl Callback for OnFlush {
 /// A value as it is in the file: its length, the inverted length, and the encoded value. The crate adds a checksum to each
 /// record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Record<T>(T);
+pub(super) struct Record<T>(pub(super) T);
 
 impl<T: Serialize> Encode for Record<T> {
     fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {

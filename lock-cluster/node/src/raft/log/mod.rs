@@ -10,6 +10,7 @@
 mod damage;
 pub mod device;
 pub mod disk;
+pub(crate) mod format_2;
 #[cfg(test)]
 mod suite;
 

@@ -1,0 +1,39 @@
+//! Names what replaces the commands and flags of the release 432e785.
+
+use clap::error::{ContextKind, ErrorKind};
+
+/// Turns "unexpected argument" into advice, if the argument once existed.
+pub(crate) fn explain(error: clap::Error) -> clap::Error {
+    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let instead = match argument.as_str() {
+        "sessions" => "use --clients; each client has its own session",
+        "names" | "steady" => "use --rounds and --measure-ms for a long run, and watch the nodes with top",
+        "--warm-up-ms" => "the warm-up is a third of --measure-ms",
+        "--shared" | "--ttl-seconds" => {
+            "each client has its own session with a fixed time to live; use --clients"
+        }
+        "--failover-clients" => "one client measures each of the --failovers",
+        "--json" | "--svg" => "save the table that is printed",
+        "--cases" | "--targets" => {
+            "all cases run on both clusters; choose their sizes with --clients and --waiters"
+        }
+        _ => return error,
+    };
+    clap::Error::raw(
+        ErrorKind::UnknownArgument,
+        format!("{argument} was removed: {instead} (see docs/upgrading.md)\n"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    #[test]
+    fn a_removed_argument_names_its_replacement() {
+        for (old, new) in [("sessions", "use --clients"), ("--warm-up-ms=5", "a third of --measure-ms")] {
+            let error = super::explain(crate::Args::try_parse_from(["lock-bench", old]).unwrap_err());
+            assert!(error.to_string().contains(new), "{error}");
+        }
+    }
+}
