@@ -37,6 +37,8 @@ RUN mkdir -p /out/bin /owned/data /owned/secrets /owned/report \
  && cp -L --parents /etc/ssl/certs/ca-certificates.crt /out \
  && for tool in sh cat head mv tail test tr wget; do ln -s busybox "/out/bin/$tool"; done \
  && ldd /out/usr/local/bin/* | grep -o '/[^ ]*[.]so[^ ]*' | sort -u | xargs -I {} cp -L --parents {} /out
+# Under these names, `last-ticket` starts one service.
+RUN for name in inventory billing checkout card-gateway boxoffice; do ln -s last-ticket "/out/usr/local/bin/$name"; done
 
 FROM scratch
 COPY --from=files /out/ /

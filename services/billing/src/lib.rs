@@ -31,6 +31,7 @@ use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
+pub use store::MIGRATIONS;
 
 use domain::gateway::CALL_TIMEOUT;
 use domain::{FAULT_POINTS, Payments};

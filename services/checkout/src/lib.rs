@@ -27,6 +27,7 @@ pub mod store;
 pub mod workers;
 
 pub use config::Config;
+pub use store::MIGRATIONS;
 
 use std::time::Duration;
 

@@ -70,22 +70,28 @@ impl Db {
     /// `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
-        let scheme = url.split(':').next().unwrap_or_default();
-        let inner = match scheme {
-            "sqlite" => Inner::Sqlite(Arc::new(
+        let inner = match engine_of(url)? {
+            Engine::Sqlite => Inner::Sqlite(Arc::new(
                 SqliteDb::open(url, migrations.sqlite).await.with_context(|| format!("cannot open {url}"))?,
             )),
-            "postgres" | "postgresql" => Inner::Postgres(Arc::new(
+            Engine::Postgres => Inner::Postgres(Arc::new(
                 PostgresDb::open(url, migrations.postgres)
                     .await
                     .with_context(|| format!("cannot open {}", without_password(url)))?,
             )),
-            _ => bail!(
-                "a database URL starts with sqlite:// or postgres://, this one is {}",
-                without_password(url)
-            ),
         };
         Ok(Self { inner })
+    }
+
+    /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a program with several
+    /// stores can check all of them before it opens the first.
+    pub async fn check(url: &str, migrations: Migrations) -> anyhow::Result<()> {
+        let url = &with_scheme_if_server(url.trim());
+        let checked = match engine_of(url)? {
+            Engine::Sqlite => SqliteDb::check(url, migrations.sqlite).await,
+            Engine::Postgres => PostgresDb::check(url, migrations.postgres).await,
+        };
+        checked.with_context(|| format!("cannot open {}", without_password(url)))
     }
 
     pub fn engine(&self) -> Engine {
@@ -198,6 +204,17 @@ impl Db {
     #[doc(hidden)]
     pub fn __inner(&self) -> &Inner {
         &self.inner
+    }
+}
+
+fn engine_of(url: &str) -> anyhow::Result<Engine> {
+    match url.split(':').next().unwrap_or_default() {
+        "sqlite" => Ok(Engine::Sqlite),
+        "postgres" | "postgresql" => Ok(Engine::Postgres),
+        _ => bail!(
+            "a database URL starts with sqlite:// or postgres://, this one is {}",
+            without_password(url)
+        ),
     }
 }
 

@@ -50,6 +50,7 @@ mod conditional;
 mod db;
 mod errors;
 mod macros;
+mod migrate;
 mod pool;
 mod postgres;
 mod sqlite;

@@ -10,12 +10,11 @@ use std::{str::FromStr as _, sync::Arc};
 
 use anyhow::Context as _;
 use sqlx::{
-    ConnectOptions as _, Connection as _, PgConnection, SqlSafeStr as _,
-    migrate::Migrator,
-    postgres::{PgConnectOptions, PgPoolOptions},
+    ConnectOptions as _, Connection as _, PgConnection, SqlSafeStr as _, migrate::Migrator,
+    postgres::PgConnectOptions,
 };
 
-use crate::pool::Pool;
+use crate::{migrate, pool::Pool};
 
 /// Connections for writes.
 const WRITERS_MAX: u32 = 4;
@@ -36,16 +35,24 @@ impl PostgresDb {
             .options([("lock_timeout", "5s"), ("idle_in_transaction_session_timeout", "2s")]);
         create_if_missing(&options).await?;
 
-        // sqlx migrates under an advisory lock, so instances can start together. The wait for it has no timeout.
-        let migrating = PgPoolOptions::new()
-            .max_connections(1)
-            .connect_with(options.clone().options([("lock_timeout", "0")]))
-            .await?;
-        let migrated = migrator.run(&migrating).await.context("cannot migrate");
-        migrating.close().await;
-        migrated?;
+        // Instances that start together wait for the one that migrates, however long that takes.
+        let mut migrating = options.clone().options([("lock_timeout", "0")]).connect().await?;
+        migrate::run(&mut migrating, migrator).await?;
+        migrating.close().await?;
         let (writers, readers) = (Pool::new(options.clone(), WRITERS_MAX), Pool::new(options, READERS_MAX));
         Ok(Self { writers, readers })
+    }
+
+    pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
+        let mut connection = match PgConnectOptions::from_str(url)?.connect().await {
+            Err(error) if code_of(&error).as_deref() == Some(INVALID_CATALOG_NAME) => return Ok(()),
+            connected => connected.context("cannot connect")?,
+        };
+        let history = sqlx::query("select 1 where to_regclass($1) is not null").bind(migrate::HISTORY);
+        if history.fetch_optional(&mut connection).await?.is_some() {
+            migrate::missing(&mut connection, migrator).await?;
+        }
+        Ok(connection.close().await?)
     }
 
     /// Connections for reads.

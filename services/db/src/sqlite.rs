@@ -18,12 +18,12 @@ use std::{
 
 use anyhow::Context as _;
 use sqlx::{
-    SqliteConnection,
+    ConnectOptions as _, Connection as _, SqliteConnection,
     migrate::Migrator,
-    sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous},
+    sqlite::{SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous},
 };
 
-use crate::{pool::Pool, tx::SqliteTx, writer::Writer};
+use crate::{migrate, pool::Pool, tx::SqliteTx, writer::Writer};
 
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,15 +53,32 @@ impl SqliteDb {
             .foreign_keys(true);
 
         let lock = lock_for_migration(&path).await?;
-        let migrating = SqlitePoolOptions::new().max_connections(1).connect_with(options.clone()).await?;
-        migrator.run(&migrating).await.context("cannot migrate")?;
-        migrating.close().await;
+        // With foreign keys, dropping a table would search for references to each of its rows.
+        let mut migrating = options.clone().foreign_keys(false).connect().await?;
+        let migrated = migrate::run(&mut migrating, migrator).await;
+        migrating.close().await?;
+        migrated?;
         drop(lock);
 
         let writer = writer_of(&path, options.clone())?;
         // Not `read_only`: such a connection cannot recover a log that a killed process left behind.
         let readers = Pool::new(options.pragma("query_only", "on"), READERS_MAX);
         Ok(Self { readers, writer: Mutex::new(Some(writer)) })
+    }
+
+    pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
+        let path = path_of(url);
+        // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file then.
+        if !path.exists() || Path::new(&format!("{}-journal", path.display())).exists() {
+            return Ok(());
+        }
+        let _lock = lock_for_migration(&path).await?;
+        let mut connection = SqliteConnectOptions::new().filename(&path).read_only(true).connect().await?;
+        let history = sqlx::query("select 1 from sqlite_schema where name = $1").bind(migrate::HISTORY);
+        if history.fetch_optional(&mut connection).await?.is_some() {
+            migrate::missing(&mut connection, migrator).await?;
+        }
+        Ok(connection.close().await?)
     }
 
     /// Connections for reads.

@@ -19,6 +19,7 @@ use service_kit::{Faults, HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
+pub use store::MIGRATIONS;
 
 /// Starts a gateway: migrates its ledger and listens. It stops when `shutdown` is cancelled.
 ///

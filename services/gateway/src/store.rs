@@ -24,7 +24,7 @@ static SQLITE: Migrator = sqlx::migrate!("../../migrations/gateway/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("../../migrations/gateway/postgres");
 
 /// The gateway's tables.
-pub(crate) const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 
 /// How often a call reads again. Each time, another call has succeeded.
 const TRIES_MAX: u32 = 100;

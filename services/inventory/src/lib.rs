@@ -27,6 +27,7 @@ use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
 use tokio_util::sync::CancellationToken;
 
 pub use config::Config;
+pub use store::MIGRATIONS;
 
 use crate::domain::waiting::Waiters;
 use crate::domain::{FAULT_POINTS, Inventory, Settings};

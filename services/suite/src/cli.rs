@@ -1,6 +1,8 @@
 //! The command line of `last-ticket`.
 
+use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::path::Path;
 
 use anyhow::Context as _;
 use clap::builder::ArgPredicate;
@@ -19,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 /// `last-ticket lab` lists the labs of the workshop. Each other command starts one instance of one service;
 /// `docker-compose.yml` shows how they fit together.
 #[derive(Debug, clap::Parser)]
-#[command(name = "last-ticket", version, args_conflicts_with_subcommands = true)]
+#[command(name = "last-ticket", version, propagate_version = true, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     /// What to run instead of everything.
     #[command(subcommand)]
@@ -32,6 +34,18 @@ pub(crate) struct Args {
     /// Logs and traces.
     #[command(flatten)]
     pub(crate) telemetry: TelemetryArgs,
+}
+
+/// Returns the arguments of this process. A link to the program that has the name of a service starts that service.
+pub(crate) fn arguments() -> Vec<OsString> {
+    let mut args: Vec<_> = std::env::args_os().collect();
+    let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {
+        Some(name @ ("inventory" | "billing" | "checkout" | "boxoffice")) => name.into(),
+        Some("card-gateway") => "gateway".into(),
+        _ => return args,
+    };
+    args.splice(..1, ["last-ticket".into(), service]);
+    args
 }
 
 /// A lab, or one service.
@@ -84,20 +98,20 @@ impl Service {
         let (member, start) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, node } = *args;
-                let member =
-                    EmbeddedMember::start(node, &config.service, &mut config.guard.cluster, shutdown);
+                let (service, cluster) = (&config.service, &mut config.guard.cluster);
+                let member = EmbeddedMember::start(node, service, inventory::MIGRATIONS, cluster, shutdown);
                 (member.await?, inventory::start(config, stop))
             }
             Self::Billing(args) => {
                 let Hosting { mut config, node } = *args;
-                let member =
-                    EmbeddedMember::start(node, &config.service, &mut config.locks.cluster, shutdown);
+                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let member = EmbeddedMember::start(node, service, billing::MIGRATIONS, cluster, shutdown);
                 (member.await?, billing::start(config, stop))
             }
             Self::Checkout(args) => {
                 let Hosting { mut config, node } = *args;
-                let member =
-                    EmbeddedMember::start(node, &config.service, &mut config.locks.cluster, shutdown);
+                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let member = EmbeddedMember::start(node, service, checkout::MIGRATIONS, cluster, shutdown);
                 (member.await?, checkout::start(config, stop))
             }
             Self::Gateway(config) => (None, card_gateway::start(*config, stop)),

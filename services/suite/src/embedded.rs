@@ -6,6 +6,7 @@
 
 use lock_node::cli::EmbeddedNodeArgs;
 use lock_node::{HostedNode, Member};
+use service_db::{Db, Migrations};
 use service_kit::{LockArgs, ServiceArgs};
 use tokio_util::sync::CancellationToken;
 
@@ -24,14 +25,17 @@ impl EmbeddedMember {
     /// those of the member. A member that fails cancels `shutdown`.
     ///
     /// # Errors
-    /// The flags are not valid, or the member cannot start.
+    /// The flags are not valid, the service's `migrations` do not fit its database, or the member cannot start.
     pub async fn start(
         args: EmbeddedNodeArgs,
         service: &ServiceArgs,
+        migrations: Migrations,
         cluster: &mut LockArgs,
         shutdown: CancellationToken,
     ) -> anyhow::Result<Option<Self>> {
         let Some(mut config) = args.into_config(service.enable_faults)? else { return Ok(None) };
+        // The member must not upgrade its data if the service is going to refuse its database.
+        Db::check(&service.database_url, migrations).await?;
         config.hosts = service.hosts.clone();
         if cluster.lock_urls.is_empty() {
             cluster.lock_urls = config.members.iter().map(Member::client_url).collect();

@@ -25,8 +25,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::{BoxFuture, join_all};
-use lock_node::HostedNode;
-use service_kit::{Running, Starting};
+use lock_node::{HostedNode, Node};
+use service_db::Db;
+use service_kit::{Running, Secret, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -99,6 +100,7 @@ impl Suite {
         std::fs::create_dir_all(&config.data_dir)
             .with_context(|| format!("cannot create the data folder {}", config.data_dir.display()))?;
         let secret = secret::peer_secret(&config.data_dir)?;
+        check_stores(config, &secret).await?;
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
         let nodes = (1..=3)
             .map(|id| HostedNode::start_in("last-ticket", config.lock_node(id, &secret), &self.shutdown));
@@ -139,4 +141,20 @@ impl Suite {
         self.threads.push(thread);
         Ok(runtime)
     }
+}
+
+/// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
+async fn check_stores(config: &SuiteConfig, secret: &Secret) -> anyhow::Result<()> {
+    for id in 1..=3 {
+        Node::check(&config.lock_node(id, secret))?;
+    }
+    for (service, migrations) in [
+        (config.gateway().service, card_gateway::MIGRATIONS),
+        (config.inventory(0).service, inventory::MIGRATIONS),
+        (config.billing(0).service, billing::MIGRATIONS),
+        (config.checkout(0).service, checkout::MIGRATIONS),
+    ] {
+        Db::check(&service.database_url, migrations).await?;
+    }
+    Ok(())
 }

@@ -11,7 +11,7 @@ use last_ticket::lab;
 use service_kit::{limits, shutdown, telemetry, traces};
 
 fn main() -> anyhow::Result<ExitCode> {
-    let args = cli::Args::parse();
+    let args = cli::Args::parse_from(cli::arguments());
     // In the whole shop, inventory and the front door have their own threads. So the other parts need one thread less.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
     let threads = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
@@ -19,6 +19,8 @@ fn main() -> anyhow::Result<ExitCode> {
     let runtime = runtime.worker_threads(threads).enable_all().build()?;
     let result = runtime.block_on(run(args));
     traces::flush();
+    // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many seconds.
+    runtime.shutdown_background();
     result
 }
 

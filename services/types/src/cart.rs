@@ -15,8 +15,7 @@ pub struct Line {
 }
 
 /// 1 to 10 lines, at most 10 tickets in all.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[serde(try_from = "Vec<Line>")]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 #[schema(value_type = Vec<Line>, min_items = 1, max_items = 10)]
 pub struct Cart(Vec<Line>);
 
@@ -38,18 +37,35 @@ impl Cart {
         }
         wanted
     }
+
+    /// Refuses more than [`Cart::TICKETS_MAX`] tickets. Call it for the cart of a new request: reading JSON does not, because
+    /// the release 432e785 has stored larger carts.
+    pub fn check_size(&self) -> Result<(), Invalid> {
+        if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
+            return Err(Invalid::expected("a cart has at most 10 tickets, all lines together"));
+        }
+        Ok(())
+    }
+
+    fn of_any_size(lines: Vec<Line>) -> Result<Self, Invalid> {
+        if !(1..=Self::LINES_MAX).contains(&lines.len()) {
+            return Err(Invalid::expected("a cart has 1 to 10 lines"));
+        }
+        Ok(Self(lines))
+    }
 }
 
 impl TryFrom<Vec<Line>> for Cart {
     type Error = Invalid;
     fn try_from(lines: Vec<Line>) -> Result<Self, Invalid> {
-        if !(1..=Self::LINES_MAX).contains(&lines.len()) {
-            return Err(Invalid::expected("a cart has 1 to 10 lines"));
-        }
-        if lines.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
-            return Err(Invalid::expected("a cart has at most 10 tickets, all lines together"));
-        }
-        Ok(Self(lines))
+        let cart = Self::of_any_size(lines)?;
+        cart.check_size().map(|()| cart)
+    }
+}
+
+impl<'de> Deserialize<'de> for Cart {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::of_any_size(Vec::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
 }
 

@@ -14,7 +14,8 @@ pub(crate) use refunds::{Refund, RefundStatus};
 
 static SQLITE: Migrator = sqlx::migrate!("../../migrations/billing/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("../../migrations/billing/postgres");
-pub(crate) const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+/// The migrations of this service's database.
+pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 
 #[derive(Debug, Clone)]
 pub(crate) struct Store {

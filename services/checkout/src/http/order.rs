@@ -16,6 +16,7 @@ pub(super) async fn read(checkout: &Checkout, body: &[u8], key: &IdempotencyKey)
     let request: BuyTickets = parse(body)?;
     let as_sent = Order::new(request.clone(), key);
     let buyer = refuse_headers_in(body)
+        .and_then(|()| request.items.check_size().map_err(|why| Problem::invalid("/items", why.0)))
         .and_then(|()| request.buyer.normalized().map_err(|why| Problem::invalid("/buyer", why.0)));
     // Version 0.1 stored each request as it was sent. Its retry must not become an error, or a second purchase.
     if buyer.as_ref() == Ok(&request.buyer)

@@ -23,6 +23,8 @@ use crate::domain::saga::State;
 
 static SQLITE: Migrator = sqlx::migrate!("../../migrations/checkout/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("../../migrations/checkout/postgres");
+/// The migrations of this service's database.
+pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 
 const ONE_PURCHASE_PER_ID: UniqueIndex =
     UniqueIndex { name: "purchase_pkey", columns: "purchase.purchase_id" };
@@ -47,8 +49,7 @@ pub struct Store {
 
 impl Store {
     pub async fn open(database_url: &str, driving: Driving) -> anyhow::Result<Self> {
-        let migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
-        let db = Db::connect(database_url, migrations).await?;
+        let db = Db::connect(database_url, MIGRATIONS).await?;
         let claims = (db.clone(), driving.clone());
         let saves = Batch::start(claims, |claims, saves| Box::pin(save(claims, saves)));
         Ok(Self { db, driving, saves })

@@ -32,6 +32,7 @@ pub(super) async fn place(
     ApiPath(id): ApiPath<HoldId>,
     ApiJson(body): ApiJson<PlaceHold>,
 ) -> Result<(StatusCode, Json<HoldView>), Problem> {
+    body.items.check_size().map_err(|why| Problem::invalid("/items", why.0))?;
     let strategy = context.strategy_or(state.default_strategy);
     let span = Span::current();
     span.record("hold.id", id.as_str());

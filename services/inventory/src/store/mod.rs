@@ -24,6 +24,8 @@ pub(crate) use section::HoldWrite;
 
 static SQLITE: Migrator = sqlx::migrate!("../../migrations/inventory/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("../../migrations/inventory/postgres");
+/// The migrations of this service's database.
+pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
@@ -46,8 +48,7 @@ pub(crate) struct Hold {
 
 impl Store {
     pub(crate) async fn connect(url: &str) -> anyhow::Result<Self> {
-        let migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
-        let db = Db::connect(url, migrations).await?;
+        let db = Db::connect(url, MIGRATIONS).await?;
         let confirms = Batch::start(db.clone(), |db, ids| Box::pin(finish::confirm(db, ids)));
         Ok(Self { db, confirms })
     }

@@ -11,7 +11,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sqlx::migrate::MigrateDatabase as _;
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection, Postgres};
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection, Postgres, SqliteConnection};
 use tempfile::TempDir;
 use testkit::{TestDb, eventually, wait_ready};
 use ticketing_types::EventId;
@@ -35,19 +35,24 @@ struct Recorded {
     ends: String,
 }
 
-pub(super) async fn the_shop_continues(release: Release, db: &TestDb) {
-    let (dir, config) = stored_shop(release, db).await;
-    let identity = fs::read_to_string(dir.path().join("lock-node-1/identity")).unwrap();
+pub(super) async fn assert_shop_continues(dir: &Path, config: SuiteConfig) {
+    let identity = fs::read_to_string(dir.join("lock-node-1/identity")).unwrap();
     let door = Door::at(&config.ports);
     let suite = Suite::start(config, CancellationToken::new()).await.unwrap();
 
     let cluster = send(door.request_on_lock_leader(Method::GET, "/v1/cluster").await).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
-    let purchases = recorded(dir.path());
+    let purchases = recorded(dir);
     assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");
     for purchase in &purchases {
         ends_and_replays(&door, purchase).await;
     }
+
+    // A stored cart may have more than 10 tickets, and a new one may not.
+    let line = json!({"event_id": "gala", "quantity": 6});
+    let large = json!({"buyer": "large-cart", "items": [line, line], "card": "card_ok"});
+    send(door.purchase("new", &large)).await.problem(400, "invalid-request");
+    send(door.request_on(door.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large)).await.is(400);
 
     // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
     let finished = purchase_of(&door, "finished").await;
@@ -85,10 +90,8 @@ async fn ends_and_replays(door: &Door, recorded: &Recorded) {
     }
 }
 
-pub(super) async fn a_lock_node_continues(release: Release) {
-    let dir = release.unpack("lock-node");
-    let config =
-        NodeConfig { admin_token: Secret::new("admin"), ..NodeConfig::alone(dir.path().join("node")) };
+pub(super) async fn assert_node_continues(dir: &Path) {
+    let config = NodeConfig { admin_token: Secret::new("admin"), ..NodeConfig::alone(dir.join("node")) };
     let node = Node::start(config).await.unwrap();
     wait_ready(WITHIN, node.client_url()).await;
     let config = || ClientConfig::new([node.client_url()]);
@@ -103,9 +106,15 @@ pub(super) async fn a_lock_node_continues(release: Release) {
     assert_eq!(next_token().await, 4);
 
     let mut restore = Command::new(testkit::binary("lockctl"));
-    restore.args(["--url", node.client_url(), "restore"]).arg(dir.path().join("backup"));
+    restore.args(["--url", node.client_url(), "restore"]).arg(dir.join("backup"));
     assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
     assert_eq!(next_token().await, 4 + (1 << 32));
+    let grant = client.acquire(&["new".to_owned()], WITHIN).await.unwrap();
+    assert_eq!(cluster.lock("new").await.unwrap().unwrap().holder.unwrap().acquire_id, grant.acquire_id());
+
+    let backup = fs::read(dir.join("backup")).unwrap();
+    fs::write(dir.join("backup"), &backup[..backup.len() - 1]).unwrap();
+    assert_eq!(restore.status().await.unwrap().code(), Some(1), "a damaged backup is refused");
     client.close().await;
     node.shutdown().await;
 }
@@ -120,11 +129,23 @@ pub(super) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, Suit
         for service in ["checkout", "inventory", "billing", "gateway"] {
             let dump = fs::read_to_string(dir.path().join(format!("{service}.sql"))).unwrap();
             Postgres::create_database(&db.url_for(service)).await.unwrap();
-            let mut connection = PgConnection::connect(&db.url_for(service)).await.unwrap();
-            sqlx::raw_sql(AssertSqlSafe(dump)).execute(&mut connection).await.unwrap();
+            execute(&config, service, &dump).await.unwrap();
         }
     }
     (dir, config)
+}
+
+/// Runs statements in the database of a service.
+pub(super) async fn execute(config: &SuiteConfig, service: &str, sql: &str) -> sqlx::Result<()> {
+    let sql = sqlx::raw_sql(AssertSqlSafe(sql));
+    if let Some(server) = &config.database_url {
+        let mut connection = PgConnection::connect(&service_db::per_service_url(server, service)).await?;
+        return sql.execute(&mut connection).await.map(drop);
+    }
+    let url = format!("sqlite://{}/{service}.db", config.data_dir.display());
+    let mut connection = SqliteConnection::connect(&url).await?;
+    sql.execute(&mut connection).await?;
+    connection.close().await
 }
 
 fn recorded(dir: &Path) -> Vec<Recorded> {

@@ -1,7 +1,10 @@
 //! The routes, fields, flags and environment variables of a release still exist.
+//!
+//! 77b3d8f removed some of 432e785. Those flags name their replacement, and `removed.txt` lists those routes and fields.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use reqwest::Method;
@@ -30,6 +33,13 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
         gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
     }
     suite.stop().await;
+    let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();
+    for line in removed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        assert!(
+            gone.extract_if(.., |offer| offer.starts_with(line)).count() > 0,
+            "it is not removed: {line}"
+        );
+    }
     assert!(gone.is_empty(), "{gone:#?}");
 }
 
@@ -39,8 +49,19 @@ pub(super) fn no_flag_or_variable_is_gone(release: Release) {
         let (command, flags) = line.split_once(": ").unwrap();
         let help = output_of(&format!("{command} --help"));
         let words: BTreeSet<_> = help.split([' ', '\n', '[', ']', '=', '.']).collect();
-        let missing = flags.split(' ').filter(|flag| !words.contains(flag.trim_end_matches('=')));
-        gone.extend(missing.map(|flag| format!("{command} {flag}")));
+        // A variable follows its flag.
+        let mut is_replaced = false;
+        for name in flags.split(' ') {
+            let exists = words.contains(name.trim_end_matches('='));
+            if name.starts_with("--") {
+                is_replaced = !exists
+                    && (help.contains("was removed: ")
+                        || output_of(&format!("{command} {name}=x")).contains("replaced by"));
+            }
+            if !exists && !is_replaced {
+                gone.push(format!("{command} {name}"));
+            }
+        }
     }
     assert!(gone.is_empty(), "{gone:#?}");
 }
@@ -48,7 +69,10 @@ pub(super) fn no_flag_or_variable_is_gone(release: Release) {
 /// Runs a command line, and returns all that it prints.
 fn output_of(line: &str) -> String {
     let (program, args) = line.split_once(' ').unwrap();
-    let output = Command::new(testkit::binary(program)).args(args.split(' ')).output().unwrap();
+    // The image has these names as links.
+    let is_link = ["inventory", "billing", "checkout", "card-gateway", "boxoffice"].contains(&program);
+    let file = testkit::binary(if is_link { "last-ticket" } else { program });
+    let output = Command::new(file).arg0(program).args(args.split(' ')).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 

@@ -4,6 +4,7 @@
 
 mod data;
 mod interface;
+mod interrupted;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -35,13 +36,14 @@ macro_rules! release {
 
             testkit::for_each_engine! {
                 async fn the_shop_continues(db: testkit::TestDb) {
-                    data::the_shop_continues(Release($commit), &db).await;
+                    let (dir, config) = data::stored_shop(Release($commit), &db).await;
+                    data::assert_shop_continues(dir.path(), config).await;
                 }
             }
 
             #[tokio::test]
             async fn a_lock_node_keeps_its_locks_and_restores_its_backup() {
-                data::a_lock_node_continues(Release($commit)).await;
+                data::assert_node_continues(Release($commit).unpack("lock-node").path()).await;
             }
 
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -57,4 +59,5 @@ macro_rules! release {
     };
 }
 
+release!(of_432e785, "432e785");
 release!(of_77b3d8f, "77b3d8f");

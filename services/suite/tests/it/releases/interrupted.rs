@@ -1,0 +1,79 @@
+//! An upgrade that cannot be finished changes nothing, and one that is interrupted continues.
+
+use std::fs;
+use std::path::Path;
+
+use last_ticket::{Suite, SuiteConfig};
+use lock_node::{Node, NodeConfig};
+use testkit::TestDb;
+use tokio_util::sync::CancellationToken;
+
+use super::Release;
+use super::data::{assert_node_continues, assert_shop_continues, execute, stored_shop};
+
+const FIRST: Release = Release("432e785");
+
+testkit::for_each_engine! {
+    async fn one_newer_store_keeps_all_stores_as_they_are(db: TestDb) {
+        let (dir, config) = stored_shop(Release("77b3d8f"), &db).await;
+        let identity = dir.path().join("lock-node-3/identity");
+        let before = fs::read_to_string(&identity).unwrap();
+        let log = files_in(&dir.path().join("lock-node-1/log"));
+
+        fs::write(&identity, before.replace("lock-node 4", "lock-node 99")).unwrap();
+        assert_refused(&config, "lock-node 99").await;
+        fs::write(&identity, before).unwrap();
+
+        // Checkout is the last service that starts.
+        let newer = "insert into _sqlx_migrations
+            select 99, description, installed_on, success, checksum, execution_time from _sqlx_migrations";
+        execute(&config, "checkout", newer).await.unwrap();
+        assert_refused(&config, "a newer version").await;
+
+        for service in ["billing", "checkout"] {
+            execute(&config, service, "select * from fence").await.expect_err("it was migrated");
+        }
+        assert!(files_in(&dir.path().join("lock-node-1/log")) == log, "a lock node has started");
+    }
+
+    async fn an_upgrade_that_stops_inside_a_database_continues(db: TestDb) {
+        let (dir, config) = stored_shop(FIRST, &db).await;
+        // The conversion needs this name after it has dropped the old tables. The other stores are converted by then.
+        execute(&config, "checkout", "create table purchase_of_event (obstacle text)").await.unwrap();
+        assert_refused(&config, "cannot migrate").await;
+        execute(&config, "checkout", "drop table purchase_of_event").await.unwrap();
+        assert_shop_continues(dir.path(), config).await;
+    }
+}
+
+#[tokio::test]
+async fn a_lock_node_that_was_killed_before_the_commit_of_its_upgrade_begins_again() {
+    let dir = FIRST.unpack("lock-node");
+    let half = dir.path().join("node/converted/log");
+    fs::create_dir_all(&half).unwrap();
+    for file in fs::read_dir(dir.path().join("node/log")).unwrap() {
+        fs::write(half.join(file.unwrap().file_name()), "half of a record").unwrap();
+    }
+    assert_node_continues(dir.path()).await;
+}
+
+#[tokio::test]
+async fn a_lock_node_that_was_killed_after_the_commit_of_its_upgrade_finishes_it() {
+    let (dir, done) = (FIRST.unpack("lock-node"), FIRST.unpack("lock-node"));
+    let (node, done) = (dir.path().join("node"), done.path().join("node"));
+    Node::start(NodeConfig::alone(&done)).await.unwrap().shutdown().await;
+    // The old log is gone, and the new one is not in its place yet.
+    fs::rename(done.join("identity"), node.join("identity")).unwrap();
+    fs::rename(done, node.join("converted")).unwrap();
+    fs::remove_dir_all(node.join("log")).unwrap();
+    assert_node_continues(dir.path()).await;
+}
+
+async fn assert_refused(config: &SuiteConfig, why: &str) {
+    let error = Suite::start(config.clone(), CancellationToken::new()).await.unwrap_err();
+    assert!(format!("{error:#}").contains(why), "{error:#}");
+}
+
+fn files_in(dir: &Path) -> Vec<Vec<u8>> {
+    fs::read_dir(dir).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect()
+}
