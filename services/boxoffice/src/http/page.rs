@@ -5,7 +5,8 @@ use axum::http::{HeaderMap, HeaderName, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use qrcode::{QrCode, render::svg};
-use service_kit::Problem;
+use serde::Deserialize;
+use service_kit::{ApiQuery, Problem, input};
 
 /// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
 /// them as text, and this policy protects it if that is forgotten once.
@@ -37,7 +38,7 @@ const FILES: [(&str, &str, &str); 20] = [
 ];
 const HTML: &str = "text/html; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
-const SCRIPT: &str = "text/javascript; charset=utf-8";
+pub(super) const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The page's routes.
 pub(super) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
@@ -46,11 +47,19 @@ pub(super) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
         .fold(Router::new().route("/qr.svg", get(qr)), |router, path| router.route(path, get(file)))
 }
 
+#[derive(Deserialize)]
+struct Stage {
+    /// Scheme, host and port in the browser's address bar. Behind a proxy, `Host` may name an address that only the proxy reaches.
+    origin: Option<String>,
+}
+
 /// Returns the address of `/buy` as a QR code, under the host name by which the stage was opened.
-async fn qr(headers: HeaderMap) -> Result<impl IntoResponse, Problem> {
+async fn qr(headers: HeaderMap, ApiQuery(stage): ApiQuery<Stage>) -> Result<impl IntoResponse, Problem> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let code = QrCode::new(format!("http://{host}/buy"))
-        .map_err(|_| Problem::invalid("", "the Host header is too long for a QR code"))?;
+    let origin = input::http_url(stage.origin.as_deref().unwrap_or(host))
+        .map_err(|why| Problem::invalid("/origin", why))?;
+    let code = QrCode::new(format!("{origin}/buy"))
+        .map_err(|_| Problem::invalid("/origin", "the address is too long for a QR code"))?;
     let headers = [(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")];
     Ok((headers, code.render::<svg::Color>().build()))
 }

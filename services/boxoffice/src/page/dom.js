@@ -1,5 +1,7 @@
 // Helpers to build the page. They insert all values as text, never as HTML, because any buyer can choose a name.
 
+import { t } from "./words.js";
+
 export const byId = (id) => document.getElementById(id);
 
 /** Creates an element with attributes and children. */
@@ -39,6 +41,14 @@ export const digits = (currency) =>
 /** Formats an amount. */
 export const money = ({ amount_minor, currency }) =>
   new Intl.NumberFormat("en", { style: "currency", currency }).format(amount_minor / 10 ** digits(currency));
+
+/** Makes all number fields refuse "1.000", which a browser reads as 1. */
+export function refuseSeparators() {
+  for (const field of document.querySelectorAll("input[type=number]")) {
+    const refusal = t("Write a whole number without separators, such as 1000.");
+    field.addEventListener("input", () => field.setCustomValidity(field.value.includes(".") ? refusal : ""));
+  }
+}
 
 /** Prepares the button that switches between light and dark. */
 export function switchTheme() {

@@ -20,6 +20,7 @@ export async function start(watch) {
   say(byId("key"), key);
   byId("events").addEventListener("change", (e) => choose(e.target.value));
   byId("create").addEventListener("submit", create);
+  byId("create").addEventListener("input", () => byId("create").elements.price.setCustomValidity(""));
   byId("buy").addEventListener("submit", (e) => { e.preventDefault(); buy(1); });
   byId("buy-again").addEventListener("click", () => send(1));
   byId("buy-three").addEventListener("click", () => buy(3));
@@ -61,13 +62,15 @@ async function create(submit) {
   submit.preventDefault();
   const form = submit.target.elements;
   const currency = form.currency.value;
-  const price = Number(form.price.value.replace(",", "."));
+  const price = readPrice(form.price.value, currency);
+  form.price.setCustomValidity(price.refusal ?? "");
+  if (!form.price.reportValidity()) return;
   const answer = await ask("POST", "/v1/events", {
     body: {
       id: eventId,
       name: form.name.value,
       capacity: Number(form.capacity.value),
-      price: { amount_minor: Math.round(price * 10 ** digits(currency)), currency },
+      price: { amount_minor: price.minor, currency },
       ...(form.max_per_buyer.value ? { max_per_buyer: Number(form.max_per_buyer.value) } : {}),
     },
   });
@@ -81,6 +84,33 @@ async function create(submit) {
   await refresh();
   choose(answer.body.id);
   newKey();
+}
+
+/**
+ * Reads a price in English or Spanish notation: 1200.5, 1,200.50, 1.200,50 or 1 200,50.
+ * @param {string} typed
+ * @param {string} currency
+ * @returns {{ minor?: number, refusal?: string }} the amount in minor units, or why there is none
+ */
+function readPrice(typed, currency) {
+  const text = typed.trim().replace(/\s/g, " ");
+  const places = digits(currency);
+  const plain = /^(?=.*\d)(?<whole>\d*)(?:[.,](?<fraction>\d*))?$/.exec(text);
+  const grouped = /^(?<whole>[1-9]\d{0,2}([., '])\d{3}(?:\2\d{3})*)(?:(?!\2)[.,](?<fraction>\d*))?$/.exec(text);
+  let reading = plain ?? grouped;
+  if (!reading) return { refusal: t("Write the price as a number of 0 or more, such as 49.90.") };
+  // 1,200 has two readings. One is chosen only if the language of the page and the currency agree on it.
+  if (plain && grouped) {
+    const hasDecimalSign = text.includes(document.documentElement.lang === "es" ? "," : ".");
+    if (hasDecimalSign !== (places === 3)) {
+      return { refusal: t("{0} can be read in two ways. If you mean {1}, write it like that.", text, text.replace(/\D/, "")) };
+    }
+    reading = hasDecimalSign ? plain : grouped;
+  }
+  const fraction = (reading.groups.fraction ?? "").replace(/0+$/, "");
+  if (fraction.length > places) return { refusal: t("{0} has {1} decimal places.", currency, places) };
+  const minor = Number(reading.groups.whole.replace(/\D/g, "") + fraction.padEnd(places, "0"));
+  return Number.isSafeInteger(minor) ? { minor } : { refusal: t("This price is too high.") };
 }
 
 function newKey() {

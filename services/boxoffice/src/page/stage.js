@@ -2,7 +2,7 @@
 
 import { ask, freshKey } from "./api.js";
 import { listen } from "./cluster.js";
-import { byId, make, say, switchTheme } from "./dom.js";
+import { byId, make, say, switchTheme, refuseSeparators } from "./dom.js";
 import * as faults from "./faults.js";
 import { showLab } from "./lab.js";
 import { Lane } from "./lane.js";
@@ -161,12 +161,13 @@ function showPanel() {
     link.ariaCurrent = link === chosen;
   }
   if (["#cluster", "#faults"].includes(chosen.hash)) faults.refresh();
-  if (chosen.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = "/qr.svg";
+  if (chosen.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = `/qr.svg?origin=${encodeURIComponent(location.origin)}`;
   showTimeline();
 }
 
 translate();
 switchTheme();
+refuseSeparators();
 faults.start();
 byId("lanes").append(...lanes.map((lane) => lane.card));
 byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });

@@ -2,7 +2,7 @@
 
 import * as audit from "./audit.js";
 import { listen } from "./cluster.js";
-import { switchTheme } from "./dom.js";
+import { switchTheme, refuseSeparators } from "./dom.js";
 import * as faults from "./faults.js";
 import * as sale from "./sale.js";
 import { translate } from "./words.js";
@@ -17,6 +17,7 @@ function watch(eventId) {
 
 translate();
 switchTheme();
+refuseSeparators();
 audit.start();
 await sale.start(watch);
 faults.refresh();
