@@ -7,13 +7,15 @@
 //! |---|---|
 //! | `/`, `/workbench`, `/buy`, `/assets/…` | the page: the stage, the tools, and the form for phones |
 //! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
+//! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
 //! | `/v1/faults` | fault injection on all instances |
 //! | `/v1/topology` | all instances and their health |
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
 //! | `/v1/stream` | server-sent events for the page |
-//! | `/docs`, `/openapi/{service}.json` | the API of all services |
+//! | `/docs`, `/openapi/{service}.json` | the API of the front door, and of the services |
+//! | `/problems/{name}` | explains an error |
 
 mod config;
 mod domain;

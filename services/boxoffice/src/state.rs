@@ -80,6 +80,16 @@ impl AppState {
         })))
     }
 
+    pub(crate) fn checkout(&self) -> &Upstream {
+        let [checkout, ..] = &self.services;
+        checkout
+    }
+
+    pub(crate) fn inventory(&self) -> &Upstream {
+        let [_, inventory, ..] = &self.services;
+        inventory
+    }
+
     /// The service or lock cluster of this name.
     pub(crate) fn upstream(&self, name: &str) -> Option<&Upstream> {
         self.services.iter().chain([&self.nodes]).find(|upstream| upstream.name == name)

@@ -2,7 +2,10 @@
 
 pub(crate) mod audit;
 pub(crate) mod lab;
+pub(crate) mod problems;
+pub(crate) mod room;
 pub(crate) mod round;
 pub(crate) mod route;
 pub(crate) mod sales;
 pub(crate) mod topology;
+pub(crate) mod wait;

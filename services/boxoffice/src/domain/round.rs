@@ -18,18 +18,18 @@ const BUYERS_MAX: u32 = 2000;
 #[serde(deny_unknown_fields)]
 pub(crate) struct StartRound {
     /// How inventory protects the seats: `none`, `process`, `raft`, …
-    #[schema(example = "none")]
+    #[schema(value_type = ticketing_types::Strategy)]
     pub(crate) strategy: String,
     /// How checkout and billing protect the money: `none`, `process`, `raft`, `raft-unfenced` or `unique` (default: that of
     /// the strategy).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(example = "raft")]
+    #[schema(value_type = Option<ticketing_types::ChargeStrategy>)]
     pub(crate) charge_strategy: Option<String>,
     /// Seats.
-    #[schema(minimum = 1, maximum = 1000, example = 100)]
+    #[schema(minimum = 1, maximum = 1000, example = 5)]
     pub(crate) capacity: u32,
     /// Buyers, released together.
-    #[schema(minimum = 1, maximum = 2000, example = 1000)]
+    #[schema(minimum = 1, maximum = 2000, example = 20)]
     pub(crate) buyers: u32,
     /// Whether a retry storm follows the burst (default: yes).
     #[serde(default = "yes")]

@@ -1,8 +1,8 @@
-//! The public port: every route of the front door, its callers, and the service that answers.
+//! The public port: every route of the front door, and its callers.
 //!
-//! Other machines may reach this port, so the table is an allow-list: the front door passes on the routes below and no
-//! others. Holds, payments, the card gateway and the lock cluster are called on their own ports. A route that is not in the
-//! table is for the presenter only. Health, metrics and `/openapi.json` are open, as in every service.
+//! Other machines may reach this port, so the table is an allow-list: a route that is not in it is for the presenter only.
+//! Holds, payments, the card gateway and all changes to the lock cluster have no route here; they are called on their own
+//! ports. Health, metrics and `/openapi.json` are open, as in every service.
 
 use axum::http::{HeaderMap, Method};
 use ticketing_types::header::{CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
@@ -18,36 +18,41 @@ pub(crate) enum Caller {
 
 use Caller::{Anyone, Presenter};
 
-/// Marks the routes that the front door answers itself.
-pub(crate) const FRONT_DOOR: &str = "boxoffice";
-
-/// All routes: method, path, callers, and the service that answers.
-pub(crate) static ROUTES: [(Method, &str, Caller, &str); 25] = [
-    (Method::GET, "/v1/events", Anyone, "inventory"),
-    (Method::POST, "/v1/events", Presenter, "inventory"),
-    (Method::GET, "/v1/events/{id}", Anyone, "inventory"),
-    (Method::POST, "/v1/purchases", Anyone, "checkout"),
-    (Method::GET, "/v1/purchases/{id}", Anyone, "checkout"),
-    (Method::POST, "/v1/purchases/{id}/cancel", Anyone, "checkout"),
-    (Method::GET, "/", Anyone, FRONT_DOOR),
-    (Method::GET, "/workbench", Anyone, FRONT_DOOR),
-    (Method::GET, "/buy", Anyone, FRONT_DOOR),
-    (Method::GET, "/qr.svg", Anyone, FRONT_DOOR),
-    (Method::GET, "/assets/{file}", Anyone, FRONT_DOOR),
-    (Method::GET, "/docs", Anyone, FRONT_DOOR),
-    (Method::GET, "/docs/", Anyone, FRONT_DOOR),
-    (Method::GET, "/docs/{*rest}", Anyone, FRONT_DOOR),
-    (Method::GET, "/openapi/{document}", Anyone, FRONT_DOOR),
-    (Method::GET, "/v1/topology", Anyone, FRONT_DOOR),
-    (Method::GET, "/v1/stream", Anyone, FRONT_DOOR),
-    (Method::GET, "/v1/audit/{event_id}", Anyone, FRONT_DOOR),
-    (Method::GET, "/v1/rounds", Anyone, FRONT_DOOR),
-    (Method::GET, "/v1/rounds/{id}", Anyone, FRONT_DOOR),
-    (Method::POST, "/v1/rounds", Presenter, FRONT_DOOR),
-    (Method::PUT, "/v1/lab", Presenter, FRONT_DOOR),
-    (Method::GET, "/v1/faults", Anyone, FRONT_DOOR),
-    (Method::PUT, "/v1/faults/{*point}", Presenter, FRONT_DOOR),
-    (Method::DELETE, "/v1/faults/{*point}", Presenter, FRONT_DOOR),
+/// All routes: method, path and callers.
+static ROUTES: &[(Method, &str, Caller)] = &[
+    (Method::GET, "/v1/events", Anyone),
+    (Method::POST, "/v1/events", Presenter),
+    (Method::GET, "/v1/events/{id}", Anyone),
+    (Method::POST, "/v1/purchases", Anyone),
+    (Method::GET, "/v1/purchases/{id}", Anyone),
+    (Method::POST, "/v1/purchases/{id}/cancel", Anyone),
+    (Method::GET, "/", Anyone),
+    (Method::GET, "/workbench", Anyone),
+    (Method::GET, "/buy", Anyone),
+    (Method::GET, "/qr.svg", Anyone),
+    (Method::GET, "/assets/{file}", Anyone),
+    (Method::GET, "/docs", Anyone),
+    (Method::GET, "/docs/", Anyone),
+    (Method::GET, "/docs/{*rest}", Anyone),
+    (Method::GET, "/docs/swagger-initializer.js", Anyone),
+    (Method::GET, "/docs/services", Anyone),
+    (Method::GET, "/docs/services/", Anyone),
+    (Method::GET, "/docs/services/{*rest}", Anyone),
+    (Method::GET, "/problems/{name}", Anyone),
+    (Method::GET, "/openapi/{document}", Anyone),
+    (Method::GET, "/v1/cluster", Anyone),
+    (Method::GET, "/v1/locks", Anyone),
+    (Method::GET, "/v1/locks/{*name}", Anyone),
+    (Method::GET, "/v1/topology", Anyone),
+    (Method::GET, "/v1/stream", Anyone),
+    (Method::GET, "/v1/audit/{event_id}", Anyone),
+    (Method::GET, "/v1/rounds", Anyone),
+    (Method::GET, "/v1/rounds/{id}", Anyone),
+    (Method::POST, "/v1/rounds", Presenter),
+    (Method::PUT, "/v1/lab", Presenter),
+    (Method::GET, "/v1/faults", Anyone),
+    (Method::PUT, "/v1/faults/{*point}", Presenter),
+    (Method::DELETE, "/v1/faults/{*point}", Presenter),
 ];
 
 /// Returns the allowed callers of a request to the route with this path.
@@ -55,7 +60,7 @@ pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let route = ROUTES.iter().find(|(m, p, ..)| m == method && *p == path);
     match route {
-        Some((.., Anyone, _)) if !weakens(headers) => Anyone,
+        Some((.., Anyone)) if !weakens(headers) => Anyone,
         _ => Presenter,
     }
 }

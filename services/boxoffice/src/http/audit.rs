@@ -7,18 +7,22 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use chrono::Utc;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use service_kit::peer::{Call, CallError};
-use service_kit::{ApiPath, Problem};
-use ticketing_types::audit::AuditReport;
+use service_kit::{ApiPath, ApiQuery, Problem};
+use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::billing::{BillingRecords, PaymentIds};
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 use ticketing_types::id::shorten_uuids;
 use ticketing_types::inventory::InventoryRecords;
 use ticketing_types::{EventId, PaymentId};
+use tokio::time::{Instant, sleep_until};
+use utoipa::IntoParams;
 
 use crate::domain::audit::{Records, judge};
+use crate::domain::wait::Wait;
 use crate::state::AppState;
 
 /// Ids in one lookup.
@@ -27,12 +31,24 @@ const REFERENCES_MAX: usize = 1000;
 const RETRY_FOR: Duration = Duration::from_secs(3);
 /// How long an audit waits for other audits.
 const TURN_WITHIN: Duration = Duration::from_secs(10);
+/// The pause between two readings of an audit that waits. It doubles up to [`PAUSE_MAX`].
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct AuditQuery {
+    /// Waits this long, at most `2m`, until nothing is `unknown`. The money of a sale is captured after its answer.
+    #[param(example = "5s")]
+    wait: Option<Wait>,
+}
 
 /// Audit an event: read the records of every service and the card processor's ledger, and judge each promise.
 #[utoipa::path(
-    get, path = "/v1/audit/{event_id}", tag = "boxoffice", params(("event_id" = EventId, Path)),
+    get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
+    params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
     responses(
-        (status = 200, body = AuditReport, description = "The verdict; what could not be read is `unknown`"),
+        (status = 200, body = AuditReport, description = "The verdict; what is in progress or could not be read is `unknown`"),
         (status = 404, description = "`event-not-found`: inventory knows no such event"),
         (status = 503, description = "`too-many-audits`"),
     )
@@ -40,18 +56,36 @@ const TURN_WITHIN: Duration = Duration::from_secs(10);
 pub(super) async fn show(
     State(state): State<AppState>,
     ApiPath(event_id): ApiPath<EventId>,
+    ApiQuery(AuditQuery { wait }): ApiQuery<AuditQuery>,
 ) -> Result<Json<AuditReport>, Problem> {
+    let deadline = Instant::now() + wait.unwrap_or_default().0;
+    let mut pause = PAUSE_MIN;
+    loop {
+        let report = audit(&state, &event_id).await?;
+        // A verdict `fail` is not enough: its numbers may still grow.
+        let is_complete = report.purchases.pending == 0
+            && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown);
+        if is_complete || Instant::now() >= deadline || state.shutdown.is_cancelled() {
+            return Ok(Json(report));
+        }
+        sleep_until(deadline.min(Instant::now() + pause)).await;
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+}
+
+/// Reads and judges once. The turn ends with this function, so a client that waits does not block other audits.
+async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
     let turn = tokio::time::timeout(TURN_WITHIN, state.audits.acquire()).await;
     let _turn = turn.map_err(|_| {
         Problem::busy("too-many-audits", Duration::from_secs(5)).detail("other audits are running")
     })?;
-    let records = read(&state, &event_id).await?;
-    let mut report = judge(&event_id, &records, Utc::now());
+    let records = read(state, event_id).await?;
+    let mut report = judge(event_id, &records, Utc::now());
     for invariant in report.invariants.values_mut() {
         // Everyone may read this, and the id of a purchase is enough to cancel it.
         invariant.detail = shorten_uuids(&invariant.detail);
     }
-    Ok(Json(report))
+    Ok(report)
 }
 
 /// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read later.

@@ -1,33 +1,58 @@
-//! `/docs`: the API of all services on one page. The files are part of this program, so it works without a network.
+//! The documentation of the API and of its errors. The files are part of this program, so it works without a network.
 
 use axum::Router;
 use axum::extract::State;
+use axum::http::header;
 use axum::response::Response;
+use axum::routing::get;
 use service_kit::{ApiPath, Outgoing, Problem};
 use utoipa_swagger_ui::{Config, SwaggerUi, Url};
 
+use super::page::SCRIPT;
+use crate::domain::problems::explain;
 use crate::state::AppState;
 
-/// Swagger UI with the documents of all services.
+/// Swagger UI: `/docs/` to try the front door, and `/docs/services/` to read about the services behind it.
 pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let url = |name: &'static str, path: &'static str| Url::new(name, path);
-    let config = Config::new([
-        url("checkout", "/openapi/checkout.json"),
-        url("inventory", "/openapi/inventory.json"),
-        url("billing", "/openapi/billing.json"),
-        url("lock cluster", "/openapi/lock-cluster.json"),
-        url("front door", "/openapi.json"),
-        url("card gateway (inside)", "/openapi/gateway.json"),
+    let services = Config::new([
+        Url::new("checkout", "/openapi/checkout.json"),
+        Url::new("inventory", "/openapi/inventory.json"),
+        Url::new("billing", "/openapi/billing.json"),
+        Url::new("lock cluster", "/openapi/lock-cluster.json"),
+        Url::new("card gateway", "/openapi/gateway.json"),
     ])
-    .try_it_out_enabled(true);
-    SwaggerUi::new("/docs").config(config).into()
+    // No "Execute": a browser cannot call the ports of these services.
+    .supported_submit_methods(Vec::<String>::new())
+    // The default is a server on the internet.
+    .validator_url("none");
+    let start = async || ([(header::CONTENT_TYPE, SCRIPT)], include_str!("../page/docs.js"));
+    Router::new()
+        .merge(SwaggerUi::new("/docs"))
+        .route("/docs/swagger-initializer.js", get(start))
+        .merge(SwaggerUi::new("/docs/services").config(services))
+}
+
+/// Explain an error of the shop or of the lock cluster.
+#[utoipa::path(
+    get, path = "/problems/{name}", tag = "service", operation_id = "explain_problem",
+    params(("name" = String, Path, example = "sold-out", description = "The end of the error's `type`")),
+    responses(
+        (status = 200, body = String, description = "What it means, and what to do"),
+        (status = 404, description = "`not-found`"),
+    )
+)]
+pub(super) async fn problem(ApiPath(name): ApiPath<String>) -> Result<String, Problem> {
+    explain(&name).ok_or_else(|| Problem::not_found(format!("no error has the name {name:?}")))
 }
 
 /// Show the OpenAPI document of one service.
 #[utoipa::path(
-    get, path = "/openapi/{document}", tag = "boxoffice",
+    get, path = "/openapi/{document}", tag = "service",
     params(("document" = String, Path, example = "checkout.json")),
-    responses((status = 200, description = "An OpenAPI document"), (status = 404, description = "`not-found`"))
+    responses(
+        (status = 200, body = Object, description = "An OpenAPI document"),
+        (status = 404, description = "`not-found`"),
+    )
 )]
 pub(super) async fn openapi_of(
     State(state): State<AppState>,

@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use service_kit::faults::Rule;
 use service_kit::{ApiPath, Outgoing, Problem};
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
@@ -53,7 +54,10 @@ pub(super) struct FaultsView {
 }
 
 /// Show the state of all fault points.
-#[utoipa::path(get, path = "/v1/faults", tag = "boxoffice", responses((status = 200, body = FaultsView)))]
+#[utoipa::path(
+    get, path = "/v1/faults", tag = "faults", operation_id = "list_faults",
+    responses((status = 200, body = FaultsView, description = "The points of all instances"))
+)]
 pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     let upstreams = state.services.iter().chain([&state.nodes]);
     let calls = upstreams.flat_map(|upstream| upstream.instances.iter()).map(async |instance| {
@@ -91,8 +95,14 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
 
 /// Arm a fault point on every instance that has it.
 #[utoipa::path(
-    put, path = "/v1/faults/{*point}", tag = "boxoffice", params(("point" = String, Path)),
-    responses((status = 200, description = "Armed"), (status = 404, description = "`unknown-fault-point`"))
+    put, path = "/v1/faults/{*point}", tag = "faults",
+    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`")),
+    request_body(content = Rule, example = json!({"effect": "delay=500ms", "scope": "example-gala"})),
+    responses(
+        (status = 200, body = FaultsView, description = "Armed; the points of one instance"),
+        (status = 403, description = "`faults-disabled`"),
+        (status = 404, description = "`unknown-fault-point`"),
+    )
 )]
 pub(super) async fn arm(
     state: State<AppState>,
@@ -104,8 +114,13 @@ pub(super) async fn arm(
 
 /// Disarm a fault point on every instance that has it.
 #[utoipa::path(
-    delete, path = "/v1/faults/{*point}", tag = "boxoffice", params(("point" = String, Path)),
-    responses((status = 204, description = "Disarmed"), (status = 404, description = "`unknown-fault-point`"))
+    delete, path = "/v1/faults/{*point}", tag = "faults",
+    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`")),
+    responses(
+        (status = 204, description = "Disarmed"),
+        (status = 403, description = "`faults-disabled`"),
+        (status = 404, description = "`unknown-fault-point`"),
+    )
 )]
 pub(super) async fn disarm(
     state: State<AppState>,

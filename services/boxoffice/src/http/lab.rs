@@ -9,7 +9,10 @@ use crate::state::AppState;
 
 /// Show a lab on all open pages, until the next lab or round.
 #[utoipa::path(
-    put, path = "/v1/lab", tag = "boxoffice", request_body = LabView,
+    put, path = "/v1/lab", tag = "page", operation_id = "show_lab",
+    request_body(content = LabView, example = json!({
+        "title": "Lab 1: No lock", "question": "How many of 10 seats are sold?", "guesses": ["10", "More than 10"]
+    })),
     responses((status = 204, description = "The pages show it"), (status = 400, description = "`invalid-request`"))
 )]
 pub(super) async fn show(State(state): State<AppState>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {

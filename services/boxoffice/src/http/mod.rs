@@ -2,36 +2,39 @@
 
 mod audit;
 mod docs;
+mod events;
 mod faults;
 mod lab;
+mod locks;
+mod openapi;
 mod page;
 mod pass;
+mod purchases;
 mod rounds;
 mod stream;
 
 use axum::extract::State;
 use axum::middleware::from_fn_with_state;
-use axum::routing::{MethodFilter, on};
 use axum::{Json, Router};
 use service_kit::Secret;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::domain::route::{FRONT_DOOR, ROUTES};
 use crate::domain::topology::Topology;
 use crate::state::AppState;
 
-#[derive(OpenApi)]
-#[openapi(info(
-    title = "boxoffice",
-    description = "The front door: what buyers may call, the audit over all databases, and rounds."
-))]
-struct ApiDoc;
-
-/// Returns all routes, and the description of those that the front door answers itself. `token` is the presenter's.
+/// Returns all routes, and their description. `token` is the presenter's.
 pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa::openapi::OpenApi) {
-    let (mut router, openapi) = OpenApiRouter::with_openapi(ApiDoc::openapi())
+    let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
+        .routes(routes!(events::list, events::create))
+        .routes(routes!(events::show))
+        .routes(routes!(purchases::buy))
+        .routes(routes!(purchases::show))
+        .routes(routes!(purchases::cancel))
+        .routes(routes!(locks::cluster))
+        .routes(routes!(locks::list))
+        .routes(routes!(locks::show))
         .routes(routes!(topology))
         .routes(routes!(audit::show))
         .routes(routes!(rounds::start, rounds::list))
@@ -41,17 +44,18 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
         .routes(routes!(docs::openapi_of))
+        .routes(routes!(docs::problem))
         .split_for_parts();
-    for &(ref method, path, _, service) in ROUTES.iter().filter(|(.., service)| *service != FRONT_DOOR) {
-        let method = MethodFilter::try_from(method.clone()).expect("a method that axum routes");
-        router = router.route(path, on(method, move |state, request| pass::pass(service, state, request)));
-    }
+    let document = openapi::complete(document, token.is_some());
     let router = router.with_state(state).merge(docs::pages()).merge(page::routes());
-    (router.layer(from_fn_with_state(token, pass::admit)), openapi)
+    (router.layer(from_fn_with_state(token, pass::admit)), document)
 }
 
 /// Show the instances of all services and the nodes of the lock cluster, as the last check found them.
-#[utoipa::path(get, path = "/v1/topology", tag = "boxoffice", responses((status = 200, body = Topology)))]
+#[utoipa::path(
+    get, path = "/v1/topology", tag = "page",
+    responses((status = 200, body = Topology, description = "All parts and their health"))
+)]
 async fn topology(State(state): State<AppState>) -> Json<Topology> {
     let cluster = state.topology.borrow().cluster.clone();
     // The services' health is newer than the last check: each request that finds an instance down notes it.

@@ -11,7 +11,8 @@ use crate::state::AppState;
 
 /// Run one round in the background: a burst of buyers, a retry storm, an audit, a verdict.
 #[utoipa::path(
-    post, path = "/v1/rounds", tag = "boxoffice", request_body = StartRound,
+    post, path = "/v1/rounds", tag = "rounds", operation_id = "start_round",
+    request_body(content = StartRound, example = json!({"strategy": "none", "capacity": 5, "buyers": 20, "retry_storm": false})),
     responses(
         (status = 202, body = RoundView, description = "Started; `Location` has the address of the round"),
         (status = 400, description = "`invalid-request`, `unknown-strategy`"),
@@ -29,15 +30,19 @@ pub(super) async fn start(
 }
 
 /// List the last rounds, newest first.
-#[utoipa::path(get, path = "/v1/rounds", tag = "boxoffice", responses((status = 200, body = RoundList)))]
+#[utoipa::path(
+    get, path = "/v1/rounds", tag = "rounds", operation_id = "list_rounds",
+    responses((status = 200, body = RoundList, description = "Up to 50 rounds"))
+)]
 pub(super) async fn list(State(state): State<AppState>) -> Json<RoundList> {
     Json(RoundList { rounds: state.rounds.list() })
 }
 
 /// Show one round: its progress, and its result.
 #[utoipa::path(
-    get, path = "/v1/rounds/{id}", tag = "boxoffice", params(("id" = String, Path)),
-    responses((status = 200, body = RoundView), (status = 404, description = "`not-found`"))
+    get, path = "/v1/rounds/{id}", tag = "rounds", operation_id = "show_round",
+    params(("id" = String, Path, description = "From the answer to `POST /v1/rounds`")),
+    responses((status = 200, body = RoundView, description = "The round"), (status = 404, description = "`not-found`"))
 )]
 pub(super) async fn show(
     State(state): State<AppState>,

@@ -24,9 +24,10 @@ use futures::{Stream, StreamExt as _, stream};
 use serde::Deserialize;
 use service_kit::{ApiQuery, Outgoing, Problem};
 use ticketing_types::EventId;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 use utoipa::IntoParams;
 
+use crate::domain::wait::Wait;
 use crate::state::AppState;
 use crate::workers::feed::{self, EVERY, Sent};
 
@@ -40,19 +41,23 @@ const STOCK_LEN_MAX: usize = 64 * 1024;
 #[into_params(parameter_in = Query)]
 pub(super) struct Watch {
     /// The event whose stock is sent; without it, no stock is sent.
+    #[param(example = "example-gala")]
     event_id: Option<EventId>,
+    /// Ends the stream after this time, at most `2m`, for clients that show only complete answers.
+    #[param(example = "1s")]
+    end_after: Option<Wait>,
 }
 
 /// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab` and `round`, each when it has changed, and new `sales`.
 #[utoipa::path(
-    get, path = "/v1/stream", tag = "boxoffice", params(Watch),
+    get, path = "/v1/stream", tag = "page", params(Watch),
     responses(
-        (status = 200, content_type = "text/event-stream", body = String),
+        (status = 200, content_type = "text/event-stream", description = "The present state, then its changes"),
     )
 )]
 pub(super) async fn stream(
     State(state): State<AppState>,
-    ApiQuery(Watch { event_id }): ApiQuery<Watch>,
+    ApiQuery(Watch { event_id, end_after }): ApiQuery<Watch>,
 ) -> Result<impl IntoResponse, Problem> {
     // If too many pages are open, the oldest stream ends. Its page connects again.
     let slot = state.streams.take().expect("a stream is never marked as busy");
@@ -69,6 +74,7 @@ pub(super) async fn stream(
     let end = async move {
         let _locks = locks;
         tokio::select! {
+            () = sleep(end_after.unwrap_or_default().0), if end_after.is_some() => {}
             () = slot.lost() => {}
             () = shutdown.cancelled() => {}
         }
@@ -98,7 +104,7 @@ fn stocks(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
 
 async fn stock(state: &AppState, request: &Outgoing) -> Option<String> {
     let reading = async {
-        let response = state.upstream("inventory")?.send(request, true).await.ok()?;
+        let response = state.inventory().send(request, true).await.ok()?;
         let body = response.status().is_success().then(|| response.into_body())?;
         String::from_utf8(to_bytes(body, STOCK_LEN_MAX).await.ok()?.into()).ok()
     };

@@ -149,3 +149,30 @@ async fn what_the_audit_finds_names_no_purchase_that_a_reader_could_cancel() {
     let text = report.to_string();
     assert!(text.contains("…4a5968") && !text.contains(id) && !text.contains("a-key"), "{text}");
 }
+
+#[tokio::test]
+async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
+    // The purchase ends after this many more readings.
+    let readings = Arc::new(AtomicUsize::new(usize::MAX));
+    let left = readings.clone();
+    let records = async move || {
+        let status = if left.fetch_sub(1, Relaxed) > 0 { "pending" } else { "completed" };
+        let now = chrono::Utc::now();
+        Json(json!({"purchases": [{"id": "p-1", "buyer": "alice", "idempotency_key": "k", "status": status,
+            "reason": null, "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "raft",
+            "payment_key": "stable", "created_at": now, "updated_at": now}]}))
+    };
+    let checkout = Stub::with(Router::new().route("/v1/audit-records/{id}", get(records)));
+    let (inventory, billing, gateway) = (inventory(), billing(), gateway(1));
+    let door = door(&inventory, &checkout, &billing, gateway.url()).await;
+    assert_eq!(door.json("/v1/audit/gala").await["verdict"], "unknown");
+    assert_eq!(checkout.count("GET /v1/audit-records"), 1);
+    assert_eq!(door.json("/v1/audit/gala?wait=0.1s").await["verdict"], "unknown");
+    readings.store(2, Relaxed);
+    assert_eq!(door.json("/v1/audit/gala?wait=1m30s").await["verdict"], "pass");
+    for (wait, cause) in [("5", "with a unit"), ("121s", "the limit is 120s")] {
+        let problem = door.json(&format!("/v1/audit/gala?wait={wait}")).await;
+        assert_eq!(problem["errors"][0]["pointer"], "/wait", "{problem}");
+        assert!(problem["detail"].to_string().contains(cause), "{problem}");
+    }
+}

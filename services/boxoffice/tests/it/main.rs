@@ -1,7 +1,9 @@
 //! Tests of the front door with stubs in place of the services.
 
 mod audit;
+mod locks;
 mod page;
+mod problems;
 mod rounds;
 mod routing;
 mod stub;

@@ -37,6 +37,14 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     assert!(code.contains("<svg"), "{code}");
 }
 
+#[tokio::test]
+async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
+    let door = Door::open(config()).await;
+    let code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
+    let expected = qrcode::QrCode::new("https://shop.example/buy").expect("short");
+    assert_eq!(code, expected.render::<qrcode::render::svg::Color>().build());
+}
+
 fn quoted_after<'t>(text: &'t str, mark: &'static str) -> impl Iterator<Item = String> + 't {
     let rests = text.split(mark).skip(1);
     rests.filter_map(|rest| Some(rest.strip_prefix('"')?.split('"').next()?.to_owned()))
@@ -54,7 +62,8 @@ async fn the_api_of_every_service_can_be_read_here() {
     }
     let docs = door.get("/docs/").await;
     assert_eq!(docs.status(), 200);
-    let initializer = door.get("/docs/swagger-initializer.js").await.text().await.expect("text");
+    let initializer = door.get("/docs/services/swagger-initializer.js").await.text().await.expect("text");
     assert!(initializer.contains("/openapi/checkout.json"), "{initializer}");
+    assert!(initializer.contains(r#""supportedSubmitMethods": []"#), "{initializer}");
     assert!(!initializer.contains("https://"), "{initializer}");
 }

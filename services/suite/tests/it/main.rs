@@ -19,6 +19,7 @@
 //! | [`bad_input`] | invalid requests |
 //! | [`typed_input`] | requests as people write them |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
+//! | [`api_document`] | the front door's OpenAPI document and its examples |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
@@ -28,6 +29,7 @@
 //! | [`lifecycle`] | starts, restarts, stops, and starts that fail |
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
+mod api_document;
 mod bad_input;
 mod carts;
 mod crash;

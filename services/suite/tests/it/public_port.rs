@@ -33,11 +33,15 @@ use Caller::{Anyone, Nobody, Presenter};
 
 /// Every route of every service.
 const ROUTES: &[(&str, &str, Caller)] = &[
+    ("boxoffice", "GET /healthz", Anyone),
+    ("boxoffice", "GET /readyz", Anyone),
+    ("boxoffice", "GET /metrics", Anyone),
+    ("boxoffice", "GET /problems/{name}", Anyone),
     ("boxoffice", "GET /openapi/{document}", Anyone),
     ("boxoffice", "GET /v1/audit/{event_id}", Anyone),
     ("boxoffice", "GET /v1/faults", Anyone),
-    ("boxoffice", "PUT /v1/faults/{*point}", Presenter),
-    ("boxoffice", "DELETE /v1/faults/{*point}", Presenter),
+    ("boxoffice", "PUT /v1/faults/{point}", Presenter),
+    ("boxoffice", "DELETE /v1/faults/{point}", Presenter),
     ("boxoffice", "PUT /v1/lab", Presenter),
     ("boxoffice", "GET /v1/rounds", Anyone),
     ("boxoffice", "POST /v1/rounds", Presenter),
@@ -77,10 +81,10 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("lock-node", "POST /v1/sessions/{session_id}/acquisitions", Nobody),
     ("lock-node", "DELETE /v1/sessions/{session_id}/acquisitions/{acquire_id}", Nobody),
     ("lock-node", "GET /v1/pipe", Nobody),
-    ("lock-node", "GET /v1/locks", Nobody),
-    ("lock-node", "GET /v1/locks/{name}", Nobody),
+    ("lock-node", "GET /v1/locks", Anyone),
+    ("lock-node", "GET /v1/locks/{name}", Anyone),
     ("lock-node", "POST /v1/locks/{name}/break", Nobody),
-    ("lock-node", "GET /v1/cluster", Nobody),
+    ("lock-node", "GET /v1/cluster", Anyone),
     ("lock-node", "POST /v1/cluster/members", Nobody),
     ("lock-node", "DELETE /v1/cluster/members/{id}", Nobody),
     ("lock-node", "POST /v1/cluster/members/{id}/promote", Nobody),
@@ -140,6 +144,7 @@ impl PublicPort {
         let (status, by) = self.ask(method, &path, "a-guess").await;
         match status {
             401 => Presenter,
+            200 => Anyone,
             _ if by.starts_with(service) => Anyone,
             _ => Nobody,
         }
@@ -173,8 +178,11 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
     let public = PublicPort::open(suite.door.ports()).await;
     for (service, method, path) in all_routes(&suite.door).await {
         let route = format!("{method} {path}");
-        let row = ROUTES.iter().find(|(s, r, _)| *s == service && *r == route);
-        let &(.., caller) =
+        // The front door also describes the routes that it passes on.
+        let row = ROUTES.iter().find(|&&(s, r, caller)| {
+            (s == service || (service == "boxoffice" && caller != Nobody)) && r == route
+        });
+        let &(service, _, caller) =
             row.unwrap_or_else(|| panic!("add {route} of {service} to the table: is it public?"));
         assert_eq!(public.caller(service, &method, &path).await, caller, "{service}: {route}");
     }
@@ -197,6 +205,73 @@ async fn phones_reach_the_front_door_only() {
     }
     suite.door.get("/buy").await.is(200);
     suite.door.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
+    let suite = AllInOne::on_sqlite().await;
+    let (door, public) = (&suite.door, PublicPort::open(suite.door.ports()).await);
+    let (room, gala) = (door.event("room-none-1", 100).await, door.event("gala", 1).await);
+    // Without a lock, all buyers would read the stock before the first one writes it.
+    let slow = door.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    send(slow.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
+    let buy = |buyer: usize, events: &[&EventId]| {
+        let items: Value = events.iter().map(|id| json!({ "event_id": id, "quantity": 1 })).collect();
+        let body = json!({ "buyer": buyer.to_string(), "items": items, "card": "card_ok" });
+        send(
+            public
+                .http
+                .post(format!("{}/v1/purchases", public.url()))
+                .header("idempotency-key", "k")
+                .json(&body),
+        )
+    };
+    let carts = [[&room, &gala], [&gala, &room]];
+    let answers = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
+    assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 1, "{answers:#?}");
+    assert_kept(&door.at_rest(&gala, WITHIN).await);
+    assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
+    public.close().await;
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_session() {
+    let suite = AllInOne::on_sqlite().await;
+    let (door, public) = (&suite.door, PublicPort::open(suite.door.ports()).await);
+    let (session, purchase) = (Uuid::new_v4().to_string(), "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968");
+    // The id of an event is public, also if it is a UUID.
+    let event = format!("event/{}", EventId::random());
+    let open = door.request_on_lock_leader(Method::PUT, &format!("/v1/sessions/{session}")).await;
+    send(open.json(&json!({ "ttl_ms": 60_000, "label": "a-holder" }))).await.is(201);
+    let acquire =
+        door.request_on_lock_leader(Method::POST, &format!("/v1/sessions/{session}/acquisitions")).await;
+    let names = json!([event, format!("payment/{purchase}")]);
+    send(acquire.json(&json!({ "acquire_id": 1, "names": names, "wait_ms": 0 }))).await.is(201);
+
+    let get = |path: &str| send(public.http.get(format!("{}{path}", public.url())));
+    for (path, shown) in [
+        ("/v1/cluster", "members"),
+        ("/v1/locks", event.as_str()),
+        ("/v1/locks?prefix=pay", "payment/…4a5968"),
+        ("/v1/locks?prefix=payment/&limit=1", "payment/…4a5968"),
+        (format!("/v1/locks/{event}").as_str(), "a-holder"),
+    ] {
+        let text = get(path).await.is(200).body.to_string();
+        assert!(
+            text.contains(shown) && !text.contains(purchase) && !text.contains(&session),
+            "{path}: {text}"
+        );
+    }
+    for query in
+        ["prefix=payment/0", "prefix=payment/f", "prefix=payment%2F0", "prefix=&prefix=payment/0", "limit=0"]
+    {
+        get(&format!("/v1/locks?{query}")).await.problem(400, "invalid-request");
+    }
+    let (status, _) = public.ask("POST", &format!("/v1/locks/{event}/break"), TOKEN).await;
+    assert_eq!(status, 405, "not even the presenter changes locks here");
+    public.close().await;
     suite.stop().await;
 }
 

@@ -1,0 +1,51 @@
+//! Events: describes the public routes of inventory, and passes their requests on.
+
+use axum::extract::{Request, State};
+use axum::response::Response;
+use service_kit::Problem;
+use ticketing_types::EventId;
+use ticketing_types::inventory::{CreateEvent, EventList, EventView};
+
+use super::pass::pass;
+use crate::state::AppState;
+
+/// List events, the newest first.
+#[utoipa::path(
+    get, path = "/v1/events", tag = "events", operation_id = "list_events",
+    params(("limit" = Option<u32>, Query, minimum = 1, maximum = 500, description = "At most this many (default: 100)")),
+    responses((status = 200, body = EventList, description = "The newest events"))
+)]
+pub(super) async fn list(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+    pass(state.inventory(), request).await
+}
+
+/// Create an event.
+///
+/// The other examples use the event of this one.
+#[utoipa::path(
+    post, path = "/v1/events", tag = "events", operation_id = "create_event",
+    request_body(content = CreateEvent, example = json!({
+        "id": "example-gala", "name": "Opening gala", "capacity": 100, "price": {"amount_minor": 4900, "currency": "EUR"}
+    })),
+    responses(
+        (status = 201, body = EventView, description = "Created"),
+        (status = 200, body = EventView, description = "Created by the same request before"),
+        (status = 409, description = "`event-exists`: another event has this id"),
+    )
+)]
+pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+    pass(state.inventory(), request).await
+}
+
+/// Show an event with its stock.
+#[utoipa::path(
+    get, path = "/v1/events/{id}", tag = "events", operation_id = "show_event",
+    params(("id" = EventId, Path, example = "example-gala")),
+    responses(
+        (status = 200, body = EventView, description = "The event"),
+        (status = 404, description = "`event-not-found`"),
+    )
+)]
+pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+    pass(state.inventory(), request).await
+}

@@ -1,0 +1,126 @@
+//! Shows the lock cluster and its locks. Everything that changes them is on the nodes' own ports.
+//!
+//! Everyone may read these routes. Billing's locks are named after purchases, and the id of a purchase is enough to cancel
+//! it. So a list shows only the end of such a name, and cannot be searched by its beginning.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
+use lock_api::{ClusterStatus, Lock, LockList};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use service_kit::{ApiQuery, Problem};
+use ticketing_types::id::shorten_uuids;
+use utoipa::ToSchema;
+
+use crate::state::AppState;
+use crate::upstream;
+
+/// How billing's locks begin. The id of a purchase follows.
+const PAYMENT: &str = "payment/";
+/// How long one node may take.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How a node sees the cluster, and where the node runs.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub(super) struct NodeStatus {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    /// The program that hosts the node.
+    hosted_by: Option<String>,
+}
+
+/// The part of a list's query that the front door checks. The node checks the rest.
+#[derive(Deserialize)]
+pub(super) struct Search {
+    #[serde(default)]
+    prefix: String,
+}
+
+/// Show the lock cluster as its leader sees it, or another node if there is no leader.
+#[utoipa::path(
+    get, path = "/v1/cluster", tag = "locks", operation_id = "show_cluster",
+    responses((status = 200, body = NodeStatus, description = "Members, log and counts"))
+)]
+pub(super) async fn cluster(
+    State(state): State<AppState>,
+    request: Request,
+) -> Result<Json<NodeStatus>, Problem> {
+    read(&state, request).await.map(Json)
+}
+
+/// List the locks that are held or waited for.
+#[utoipa::path(
+    get, path = "/v1/locks", tag = "locks", operation_id = "list_locks",
+    params(
+        ("prefix" = Option<String>, Query, description = "Only names that begin with this; nothing may follow `payment/`"),
+        ("name" = Option<String>, Query, min_length = 1, max_length = 256,
+         description = "Only the lock with this name"),
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "At most this many (default: 100)"),
+    ),
+    responses((status = 200, body = LockList, description = "The locks; the ids of payments are shortened"))
+)]
+pub(super) async fn list(
+    State(state): State<AppState>,
+    ApiQuery(Search { prefix }): ApiQuery<Search>,
+    request: Request,
+) -> Result<Json<LockList>, Problem> {
+    // Each answer would confirm one more character of an id.
+    if prefix.strip_prefix(PAYMENT).is_some_and(|id| !id.is_empty()) {
+        let reason = format!("the ids of payments are secret; search for {PAYMENT} or give a whole name");
+        return Err(Problem::invalid("/prefix", reason));
+    }
+    let mut list: LockList = read(&state, request).await?;
+    for lock in list.locks.iter_mut().filter(|lock| lock.name.starts_with(PAYMENT)) {
+        lock.name = shorten_uuids(&lock.name);
+    }
+    Ok(Json(list))
+}
+
+/// Show a lock.
+#[utoipa::path(
+    get, path = "/v1/locks/{*name}", tag = "locks", operation_id = "show_lock",
+    params(("name" = String, Path, min_length = 1, max_length = 256,
+            example = "event/example-gala", description = "1 to 256 bytes; slashes need no encoding")),
+    responses(
+        (status = 200, body = Lock, description = "The lock; a free one has neither holder nor waiters"),
+        (status = 404, description = "`not-found`: a name with `.` or `..` between slashes needs `/v1/locks?name=`"),
+    )
+)]
+pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Json<Lock>, Problem> {
+    read(&state, request).await.map(Json)
+}
+
+/// Sends the request to the last known leader, then to the other nodes. Only the fields of `T` reach the client.
+async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
+    let mut request = upstream::copy(request).await?;
+    // The answer to `HEAD` would have no body to read.
+    request.method = Method::GET;
+    let leader = leader_url(state);
+    let mut nodes: Vec<_> = state.nodes.instances.iter().collect();
+    nodes.sort_by_key(|node| Some(&node.url) != leader.as_ref());
+    let mut causes = Vec::new();
+    for node in nodes {
+        causes.push(match node.send(&request, TIMEOUT).await {
+            Ok(response) if response.status().is_success() => match serde_json::from_slice(response.body()) {
+                Ok(answer) => return Ok(answer),
+                Err(_) => "not the answer of a lock node".to_owned(),
+            },
+            Ok(response) => match Problem::decode(response.status(), response.headers(), response.body()) {
+                problem if problem.status == StatusCode::BAD_REQUEST => return Err(problem),
+                problem => problem.slug.to_string(),
+            },
+            Err(error) => error.to_string(),
+        });
+    }
+    Err(Problem::busy("lock-cluster-unavailable", Duration::from_secs(1))
+        .detail(format!("no lock node could answer ({})", causes.join("; "))))
+}
+
+fn leader_url(state: &AppState) -> Option<String> {
+    let cluster = &state.topology.borrow().cluster;
+    let leader = cluster.leader?;
+    cluster.nodes.iter().find(|node| node.has_id(leader)).map(|node| node.instance.url.clone())
+}

@@ -1,0 +1,138 @@
+//! The OpenAPI document of the front door.
+//!
+//! Each handler describes its own route. This module adds what follows from rules: who needs the token
+//! (`domain/route.rs`), the errors that any request can get, and the routes that every service has.
+
+use axum::http::{HeaderMap, Method};
+use service_kit::{FieldError, problem};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
+use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder};
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::{Content, OpenApi, Ref, RefOr, Response, ResponseBuilder, Schema};
+
+use crate::domain::route::{Caller, caller};
+use crate::domain::wait::Wait;
+
+/// The name of the token in the document.
+const PRESENTER: &str = "presenter";
+
+/// The document without its routes.
+#[derive(utoipa::OpenApi)]
+#[openapi(
+    info(
+        title = "Last Ticket",
+        description = "The front door of the shop. Execute the examples from the top: create the event, buy a ticket, then \
+                       read the audit. If the shop has a presenter's token, enter it under **Authorize** first.\n\n\
+                       The services behind the front door have [their own documents](/docs/services/)."
+    ),
+    tags(
+        (name = "events", description = "What is for sale"),
+        (name = "purchases", description = "Buy and cancel"),
+        (name = "audit", description = "Was a seat sold twice, or a card charged twice?"),
+        (name = "locks", description = "The lock cluster, to read"),
+        (name = "rounds", description = "Many buyers at once, with a verdict"),
+        (name = "faults", description = "Delays, errors and crashes on purpose"),
+        (name = "page", description = "What the page shows"),
+        (name = "service", description = "Health, metrics and documentation"),
+    ),
+    components(schemas(Problem, Strategy, ChargeStrategy, PaymentKey, Wait))
+)]
+pub(super) struct Outline;
+
+/// An error (RFC 9457). Some kinds have more members.
+#[derive(utoipa::ToSchema)]
+#[expect(dead_code, reason = "only describes what `service_kit::Problem` writes")]
+struct Problem {
+    /// The kind of error. The front door explains it at this address.
+    #[schema(example = "/problems/sold-out")]
+    r#type: String,
+    /// The kind in words.
+    title: String,
+    /// The HTTP status.
+    status: u16,
+    /// What happened to this request.
+    detail: Option<String>,
+    /// The path of the request, or of the purchase.
+    instance: Option<String>,
+    /// The invalid fields, with `invalid-request`.
+    errors: Option<Vec<FieldError>>,
+}
+
+/// Completes the document that the handlers have filled.
+pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
+    let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+    let components = document.components.get_or_insert_default();
+    components.add_security_scheme(PRESENTER, bearer);
+    components.schemas.values_mut().for_each(widen_seed);
+    for (path, mut item) in std::mem::take(&mut document.paths.paths) {
+        for (method, operation) in [
+            (Method::GET, &mut item.get),
+            (Method::PUT, &mut item.put),
+            (Method::POST, &mut item.post),
+            (Method::DELETE, &mut item.delete),
+        ] {
+            let Some(operation) = operation else { continue };
+            if caller(&method, &path, &HeaderMap::new()) == Caller::Presenter {
+                let token = SecurityRequirement::new(PRESENTER, Vec::<String>::new());
+                // An empty requirement makes the token optional.
+                let nothing = (!has_token).then(SecurityRequirement::default);
+                operation.security = Some(nothing.into_iter().chain([token]).collect());
+            }
+            add_errors(operation);
+        }
+        // OpenAPI has no wildcards. Its clients encode the slashes of a value, which these routes also accept.
+        document.paths.paths.insert(path.replace("{*", "{"), item);
+    }
+    add_health(&mut document);
+    document
+}
+
+/// utoipa describes a `u64` as `int64`, but a seed may use all 64 bits.
+fn widen_seed(schema: &mut RefOr<Schema>) {
+    if let RefOr::T(Schema::Object(object)) = schema
+        && let Some(RefOr::T(Schema::Object(seed))) = object.properties.get_mut("seed")
+    {
+        (seed.format, seed.maximum) = (None, Some(u64::MAX.into()));
+    }
+}
+
+/// Adds the errors that the operation shares with others, and the body of all its errors.
+fn add_errors(operation: &mut Operation) {
+    let has_body = operation.request_body.is_some();
+    let responses = &mut operation.responses.responses;
+    for (is_possible, status, description) in [
+        (has_body || operation.parameters.is_some(), "400", "`invalid-request`"),
+        (operation.security.is_some(), "401", "`unauthorized`: this needs the presenter's token"),
+        (has_body, "413", "`body-too-large`"),
+        (has_body, "415", "`unsupported-media-type`"),
+        (true, "503", "A part of the shop is busy or down. Send the same request again after `Retry-After`"),
+    ] {
+        if is_possible {
+            responses.entry(status.to_owned()).or_insert_with(|| Response::new(description).into());
+        }
+    }
+    for (status, response) in responses {
+        if status.starts_with(['4', '5'])
+            && let RefOr::T(response) = response
+        {
+            let body = Content::new(Some(Ref::from_schema_name("Problem")));
+            response.content.insert(problem::MEDIA_TYPE.to_owned(), RefOr::T(body));
+        }
+    }
+}
+
+/// Describes the routes that [`service_kit::HttpService`] adds.
+fn add_health(document: &mut OpenApi) {
+    for (name, summary, media_type) in [
+        ("healthz", "Check that the front door runs.", "application/json"),
+        ("readyz", "Check that the shop can sell.", "application/json"),
+        ("metrics", "Show the metrics of the front door, for Prometheus.", "application/openmetrics-text"),
+    ] {
+        let answer = ResponseBuilder::new().description("The state").content(media_type, Content::default());
+        let operation =
+            OperationBuilder::new().tag("service").operation_id(Some(name)).summary(Some(summary));
+        let mut operation = operation.response("200", answer).build();
+        add_errors(&mut operation);
+        document.paths.add_path_operation(format!("/{name}"), vec![HttpMethod::Get], operation);
+    }
+}

@@ -1,0 +1,97 @@
+//! The OpenAPI document of the front door: its examples work, and it agrees with the services behind it.
+
+use reqwest::{Method, RequestBuilder};
+use serde_json::Value;
+use service_kit::Secret;
+
+use crate::support::AllInOne;
+use crate::support::door::{Door, send};
+
+const TOKEN: &str = "what-the-presenter-knows";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_example_works_from_the_top_of_the_page_to_its_end() {
+    let suite = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;
+    let document = suite.door.get("/openapi.json").await.is(200).body;
+    let operations = operations(&document);
+    assert_eq!((operations[0].0, operations[3].0), ("/v1/events", "/v1/purchases"));
+    let mut newest_id = String::new();
+    for (path, method, operation) in operations {
+        let reply = send(example(&suite.door, path, method, operation, &newest_id)).await;
+        let is_described = operation["responses"].get(reply.status.to_string()).is_some();
+        assert!(reply.status < 300 && is_described, "{method} {path}: {reply:?}");
+        if let Some(location) = reply.header("location") {
+            newest_id = location.rsplit('/').next().unwrap().to_owned();
+        }
+        if path.starts_with("/v1/audit") {
+            assert_eq!(reply.body["verdict"], "pass", "{}", reply.body);
+        }
+    }
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_route_that_is_passed_on_has_all_parameters_and_statuses_of_its_service() {
+    let suite = AllInOne::on_sqlite().await;
+    let document = suite.door.get("/openapi.json").await.is(200).body;
+    for (tag, service) in [("events", "inventory"), ("purchases", "checkout")] {
+        let behind = suite.door.get(&format!("/openapi/{service}.json")).await.is(200).body;
+        for (path, method, public) in
+            operations(&document).into_iter().filter(|(.., it)| it["tags"][0] == tag)
+        {
+            let inner = &behind["paths"][path][method];
+            for status in inner["responses"].as_object().unwrap().keys() {
+                assert!(public["responses"].get(status).is_some(), "{method} {path} lacks {status}");
+            }
+            for parameter in parameters(inner) {
+                let is_same = |it: &Value| it["name"] == parameter["name"] && it["in"] == parameter["in"];
+                assert!(parameters(public).any(is_same), "{method} {path} lacks {parameter}");
+            }
+        }
+    }
+    suite.stop().await;
+}
+
+/// Returns path, method and description of all operations, in the order of the page.
+fn operations(document: &Value) -> Vec<(&str, &str, &Value)> {
+    let mut all = Vec::new();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        for method in ["get", "put", "post", "delete"] {
+            all.extend(item.get(method).map(|operation| (path.as_str(), method, operation)));
+        }
+    }
+    let tags = document["tags"].as_array().unwrap();
+    all.sort_by_key(|(.., operation)| {
+        tags.iter().position(|tag| tag["name"] == operation["tags"][0]).unwrap()
+    });
+    all
+}
+
+fn parameters(operation: &Value) -> impl Iterator<Item = &Value> {
+    operation["parameters"].as_array().into_iter().flatten()
+}
+
+/// Returns the request that "Execute" sends. It has the token only if the operation asks for it.
+fn example(door: &Door, path: &str, method: &str, operation: &Value, newest_id: &str) -> RequestBuilder {
+    let (mut path, mut query, mut headers) = (path.to_owned(), Vec::new(), Vec::new());
+    for parameter in parameters(operation) {
+        let name = parameter["name"].as_str().unwrap();
+        match (parameter["in"].as_str().unwrap(), parameter["example"].as_str()) {
+            ("path", value) => {
+                path = path.replace(&format!("{{{name}}}"), &value.unwrap_or(newest_id).replace('/', "%2F"));
+            }
+            ("query", Some(value)) => query.push(format!("{name}={value}")),
+            ("header", Some(value)) => headers.push((name, value)),
+            _ => assert_ne!(parameter["required"], true, "{path}: {name} needs an example"),
+        }
+    }
+    let method: Method = method.to_uppercase().parse().unwrap();
+    let mut request = door.request(method, &format!("{path}?{}", query.join("&")));
+    if operation.get("security").is_some() {
+        request = request.bearer_auth(TOKEN);
+    }
+    if let Some(body) = operation.get("requestBody") {
+        request = request.json(&body["content"]["application/json"]["example"]);
+    }
+    headers.into_iter().fold(request, |request, (name, value)| request.header(name, value))
+}
