@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use lock_client::{ClientConfig, LockClient, LockError};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use tempfile::TempDir;
 use testkit::eventually;
@@ -44,6 +44,13 @@ impl Job {
         let read =
             async || fs::read_to_string(self.dir.path().join(file)).ok().filter(|text| text.ends_with('\n'));
         eventually(SOON, file, read).await
+    }
+
+    /// Waits until the keeper has left the job's process group, which it does right after it has started the command.
+    async fn keeper(&self) -> Pid {
+        let keeper = pid(&self.read("keeper").await);
+        eventually(SOON, "the keeper", async || getpgid(Some(keeper)).ok().filter(|group| *group == keeper))
+            .await
     }
 
     fn press(&self, keys: &str) {
@@ -84,9 +91,9 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
     let mut survived = Vec::new();
     for (name, end) in endings {
         let mut job = Job::start(&shell, "", WITH_DAEMON);
-        let (daemon, keeper) = (job.read("daemon").await, job.read("keeper").await);
+        let (daemon, keeper) = (job.read("daemon").await, job.keeper().await);
         assert!(is_alive(&daemon));
-        end(&mut job, pid(&keeper));
+        end(&mut job, keeper);
         let _grant = next.acquire(&["gate".to_owned()], SOON).await.expect(name);
         survived.extend(is_alive(&daemon).then_some(name));
     }
@@ -97,7 +104,7 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
 async fn a_stopped_job_keeps_its_lock() {
     let shell = Shell::start().await;
     let mut job = Job::start(&shell, "", WITH_DAEMON);
-    job.read("daemon").await;
+    job.keeper().await;
     kill_process_group(job.pid(), Signal::STOP).expect("sent");
     let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(3)).await;
     kill_process_group(job.pid(), Signal::CONT).expect("sent");
@@ -115,9 +122,10 @@ async fn whatever_its_input_is_a_command_can_ask_at_the_terminal_and_gets_each_s
         let mut job = Job::start(&shell, redirection, script);
         job.press("yes\n");
         assert_eq!(job.read("word").await, "yes\n");
-        job.press("\x03");
-        job.read("signal-1").await;
+        // In this order: the kernel would merge the `kill` with a Ctrl-C that `lockctl` has not handled yet.
         kill_process(job.pid(), Signal::INT).expect("sent");
+        job.read("signal-1").await;
+        job.press("\x03");
         job.read("signal-2").await;
         kill_process(job.pid(), Signal::TERM).expect("sent");
         assert_eq!(job.exit_code().await, Some(2));
