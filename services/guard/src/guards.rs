@@ -169,7 +169,9 @@ impl Guards {
             Strategy::Etcd => turn = Some(take(&self.etcd, "--etcd-urls", names, wait).await?),
             Strategy::Consul => turn = Some(take(&self.consul, "--consul-url", names, wait).await?),
             Strategy::Row | Strategy::Advisory => {
-                transaction = Some(LockedTransaction::begin(self.db.as_ref(), strategy, names, wait).await?);
+                // Boxed: it is large, and would be copied with each request of every strategy.
+                let locked = Box::pin(LockedTransaction::begin(self.db.as_ref(), strategy, names, wait));
+                transaction = Some(locked.await?);
             }
         }
         if turn.as_ref().is_some_and(|turn| !turn.was_passed_on) {

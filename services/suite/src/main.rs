@@ -10,6 +10,10 @@ use cli::Command;
 use last_ticket::lab;
 use service_kit::{limits, shutdown, telemetry, traces};
 
+/// The threads of a purchase free each other's memory. With glibc's allocator, that takes a fifth of the time of a burst.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> anyhow::Result<ExitCode> {
     let args = cli::Args::parse_from(cli::arguments());
     // In the whole shop, inventory and the front door have their own threads. So the other parts need one thread less.
