@@ -26,7 +26,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use tower_http::catch_panic::CatchPanicLayer;
 use tracing::{Instrument as _, Span, field::Empty};
-use utoipa::openapi::OpenApi;
+use utoipa::openapi::{OpenApi, RefOr};
 
 use crate::{
     extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
@@ -119,7 +119,7 @@ impl HttpService {
             "instance": instance,
             "version": env!("CARGO_PKG_VERSION"),
         });
-        let openapi: Bytes = openapi.to_json().expect("a document of plain data").into();
+        let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
         let beside = Router::new()
             .route("/healthz", get(move || async move { Json(alive) }))
             .route("/readyz", get(move || async move { checks.run().await }))
@@ -138,6 +138,21 @@ impl HttpService {
             .layer(middleware::from_fn_with_state(around_state, around))
             .merge(beside)
     }
+}
+
+/// OpenAPI requires a description of each response. One without a description gets the name of its status.
+fn with_descriptions(mut openapi: OpenApi) -> OpenApi {
+    let paths = openapi.paths.paths.values_mut();
+    let operations =
+        paths.flat_map(|path| [&mut path.get, &mut path.put, &mut path.post, &mut path.delete]).flatten();
+    for (status, response) in operations.flat_map(|operation| &mut operation.responses.responses) {
+        if let (Ok(status), RefOr::T(response)) = (status.parse::<StatusCode>(), response)
+            && response.description.is_empty()
+        {
+            response.description = status.canonical_reason().unwrap_or("Done").to_owned();
+        }
+    }
+    openapi
 }
 
 #[derive(Clone)]

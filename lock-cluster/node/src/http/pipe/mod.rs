@@ -76,7 +76,7 @@ impl Pipes {
 ///
 /// Upgrades the connection to `lock-pipe/5`: the calls of a session in binary frames, many at once.
 #[utoipa::path(
-    get, path = "/v1/pipe", tag = "sessions",
+    get, path = "/v1/pipe", operation_id = "open_pipe", tag = "sessions",
     responses(
         (status = 101, description = "the connection is a pipe from now on"),
         (status = 426, description = "upgrade-required: the request asks for another protocol, or for none"),
