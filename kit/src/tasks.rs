@@ -23,9 +23,14 @@ impl Tasks {
     }
 
     /// Runs `work` to its end, also if the caller is dropped meanwhile.
-    pub async fn finish<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
+    pub fn finish<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> impl Future<Output = T> {
+        // Boxed here: in an `async fn`, each caller that waits would keep room for a copy of the whole future.
+        let work = Box::pin(work);
         // These tasks are never aborted: an error is a panic, which the caller would have had without the task.
-        self.spawn(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+        async { self.spawn(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) }
     }
 
     /// How many tasks are running.
