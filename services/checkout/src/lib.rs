@@ -34,7 +34,7 @@ use std::time::Duration;
 use guard::Guards;
 use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::domain::sold_out::SoldOut;
@@ -65,6 +65,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
+        beginning: Semaphore::new(domain::buy::BEGINNING_MAX).into(),
         mutexes: guards.mutexes(),
         guards,
         lock_wait: config.lock_wait,

@@ -5,11 +5,11 @@
 //! A request runs in its own task. If its client disconnects, or the purchase takes longer than the budget, the purchase
 //! continues.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{CallContext, PurchaseId};
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 
 use super::Checkout;
 use super::purchase::{Order, Purchase, Terms};
@@ -20,6 +20,12 @@ pub use super::error::CheckoutError;
 
 /// How often a request enters the critical section, if its write is refused and there is no other purchase.
 const TRIES_MAX: u32 = 3;
+
+/// Purchases that an instance begins at the same time, under every strategy. So the first buyers of a burst finish early, and
+/// most of the others find the event sold out before they lock or write anything.
+pub(crate) const BEGINNING_MAX: usize = 32;
+/// After this wait a purchase begins all the same: those before it may wait for locks that it does not need.
+const BEGIN_WITHIN: Duration = Duration::from_millis(500);
 
 /// Purchases that an instance works on at the same time.
 const PURCHASES_MAX: usize = 8192;
@@ -93,6 +99,7 @@ impl Checkout {
         context: &CallContext,
     ) -> Result<Option<Purchase>, CheckoutError> {
         let Purchase { order, terms, .. } = purchase;
+        let _turn = timeout(BEGIN_WITHIN, self.beginning.acquire()).await;
         for _ in 0..TRIES_MAX {
             // Under the other strategies a sold-out event may have seats again: their writes overwrite each other.
             let begun = match self.sold_out.refuse(&order.items).filter(|_| terms.strategy.promises()) {

@@ -26,7 +26,7 @@ use std::time::Duration;
 use guard::{Guards, Mutexes};
 use service_kit::{Faults, Peer, Tasks};
 use ticketing_types::{HoldTtlMs, Strategy};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use crate::store::Store;
@@ -53,6 +53,8 @@ pub struct Checkout {
     pub faults: Faults,
     /// The purchases that this instance runs for its clients.
     pub tasks: Tasks,
+    /// One permit for each purchase that is being begun.
+    pub beginning: Arc<Semaphore>,
     pub guards: Guards,
     /// How long a request waits for the lock of its key.
     pub lock_wait: Duration,
