@@ -200,6 +200,7 @@ async fn the_lock_of_a_charge_is_never_passed_on() {
     let guards = cluster.guards("one").passing_on(LONG);
     let enter = async || {
         let entry = guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG).await;
+        tokio::task::yield_now().await;
         token(entry.expect("a turn").rule)
     };
     let (first, second) = tokio::join!(enter(), enter());

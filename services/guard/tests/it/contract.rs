@@ -139,7 +139,11 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(worl
         let (guards, metrics) =
             (world.guards(TTL_LONG).await.passing_on(pass_on), Metrics::new("test", "test-1"));
         guards.register(&metrics);
-        let work = async || drop(world.enter(&guards, &["a"], LONG).await.expect("a turn"));
+        let work = async || {
+            let _entry = world.enter(&guards, &["a"], LONG).await.expect("a turn");
+            // Lets the others join the queue. A fast server can answer before this task has waited once.
+            tokio::task::yield_now().await;
+        };
         tokio::join!(work(), work(), work());
         let metrics = metrics.encode();
         let counted = metrics.lines().find(|line| line.contains("lock_grants_total{"));
