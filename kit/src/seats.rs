@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 /// A younger connection is not replaced by one that can wait. In a burst, its request has only not been read yet.
-const IDLE_MIN: Duration = Duration::from_secs(2);
+/// A longer time would let silent connections delay all others.
+const IDLE_MIN: Duration = Duration::from_millis(250);
 /// How often a connection that waits looks for a slot.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 

@@ -15,8 +15,11 @@ use std::{
     convert::Infallible,
     io,
     net::SocketAddr,
-    pin::{Pin, pin},
-    sync::{Arc, Mutex, PoisonError},
+    pin::Pin,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -34,6 +37,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use socket2::SockRef;
 use tokio::{
+    io::AsyncWriteExt as _,
     net::{TcpListener, TcpSocket, TcpStream},
     task::{JoinHandle, JoinSet},
 };
@@ -44,7 +48,7 @@ use crate::{
     hosts::Hosts,
     limits,
     outgoing::Inside,
-    problem,
+    problem::{self, Problem},
     seats::{Seat, Seats},
 };
 
@@ -57,6 +61,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// How long a client may take to read a response.
 const UNREAD_MAX: Duration = Duration::from_secs(30);
+
+/// How long a connection without a slot may take to accept its refusal.
+const REFUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Listens on an address. An error names the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
@@ -181,9 +188,9 @@ async fn serve_connection(
     if let Err(error) = prepare(&stream) {
         tracing::debug!(%error, "cannot set a connection's options");
     }
-    let seat = Arc::new(seat);
+    let (seat, was_answered) = (Arc::new(seat), Arc::new(AtomicBool::new(false)));
     let service = service_fn({
-        let seat = seat.clone();
+        let (seat, was_answered) = (seat.clone(), was_answered.clone());
         move |mut request: Request<Incoming>| {
             // If there is a body, the request is in progress when the body is complete.
             if request.body().is_end_stream() {
@@ -195,34 +202,59 @@ async fn serve_connection(
                 .check(request.method(), request.headers())
                 .err()
                 .map(|refusal| problem::complete(refusal.into_response(), request.uri().path()));
-            let (router, seat) = (router.clone(), seat.clone());
+            let (router, seat, was_answered) = (router.clone(), seat.clone(), was_answered.clone());
             async move {
                 let response = match refused {
                     Some(refusal) => refusal,
                     None => router.oneshot(request).await?,
                 };
+                was_answered.store(true, Relaxed);
                 Ok::<_, Infallible>(response.map(|body| Served { body, seat }))
             }
         }
     });
-    let mut connection = pin!(
-        http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(IDLE_TIMEOUT)
-            .serve_connection(TokioIo::new(stream), service)
-            .with_upgrades()
-    );
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE_TIMEOUT)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
     let result = tokio::select! {
-        result = connection.as_mut() => result,
-        () = seat.lost() => return,
+        result = &mut connection => result,
+        () = seat.lost() => {
+            // Clients expect the end of a connection that was used and is idle, but not that of a new one.
+            if !was_answered.load(Relaxed)
+                && let Some(parts) = connection.into_parts()
+            {
+                _ = tokio::time::timeout(REFUSE_MAX, refuse(parts.io.into_inner())).await;
+            }
+            return;
+        }
         () = shutdown.cancelled() => {
-            connection.as_mut().graceful_shutdown();
+            Pin::new(&mut connection).graceful_shutdown();
             connection.await
         }
     };
     if let Err(error) = result {
         tracing::debug!(%error, "connection ended");
     }
+}
+
+/// Answers 503 on a connection that has lost its slot. Its request may have begun in that moment, so the outcome is unknown.
+async fn refuse(mut stream: TcpStream) -> io::Result<()> {
+    let problem = Problem::busy("outcome-unknown", Duration::from_secs(1));
+    let body = problem
+        .detail("this port has too many connections; send the same request again")
+        .to_json()
+        .to_string();
+    let (media_type, len) = (problem::MEDIA_TYPE, body.len());
+    let response = format!(
+        "HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
+         content-type: {media_type}\r\ncontent-length: {len}\r\n\r\n{body}"
+    );
+    stream.write_all(response.as_bytes()).await?;
+    stream.shutdown().await?;
+    // Closing with an unread request would reset the connection.
+    stream.try_read(&mut [0; 4096]).map(drop)
 }
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {
@@ -268,7 +300,23 @@ impl Drop for Served {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_new_connection_that_loses_its_slot_gets_503() {
+        let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
+        let addr = listener.local_addr().expect("it listens");
+        let (client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
+        let seats = Seats::new(1);
+        let (seat, _next) = (seats.take().expect("there is room"), seats.take());
+        let (stream, _) = accepted.expect("a connection");
+        serve_connection(stream, Router::new(), Arc::default(), CancellationToken::new(), seat).await;
+        let mut answer = String::new();
+        client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with('}'), "{answer}");
+    }
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
