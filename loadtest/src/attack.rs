@@ -131,7 +131,7 @@ impl Crowd {
     }
 }
 
-/// Runs goose. A missed threshold is no error: the metrics name it.
+/// Runs goose. A missed threshold is not an error: the metrics name it.
 pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
     ensure!(!goose::is_killswitch_triggered(), "interrupted");
     // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.

@@ -4,7 +4,7 @@
 //! service. When its section ends, it may *pass the lock on* to the next request, which costs no message and no disk write.
 //! Other instances wait meanwhile, so a grant is passed on only while it is young (`--lock-pass-on-ms`).
 //!
-//! Requests that share a grant share its fencing token, which then cannot tell them apart. Inventory also compares the
+//! Requests that share a grant share its fencing token, which then cannot distinguish them. Inventory also compares the
 //! version of the row. Checkout and billing have only the token, and never pass a lock on.
 
 use std::sync::{Arc, Mutex, PoisonError};
