@@ -29,32 +29,32 @@ const CONVERSIONS: [Conversion; 4] = [
         name: "purchases",
         tables: &["stale_write", "answer", "purchase_item", "purchase"],
         engines: [
-            (0xf942_cb89_e443_de0f, include_str!("../../../migrations/checkout/from-432e785.sqlite.sql")),
-            (0xd447_abd0_c86c_d659, include_str!("../../../migrations/checkout/from-432e785.postgres.sql")),
+            (0xf942_cb89_e443_de0f, include_str!("../migrations/checkout/from-432e785.sqlite.sql")),
+            (0xd447_abd0_c86c_d659, include_str!("../migrations/checkout/from-432e785.postgres.sql")),
         ],
     },
     Conversion {
         name: "inventory",
         tables: &["refused_token", "accepted_token", "ticket", "hold_item", "hold", "event"],
         engines: [
-            (0xa600_25b8_bb75_02b6, include_str!("../../../migrations/inventory/from-432e785.sql")),
-            (0xa4b8_c340_79a9_3d1f, include_str!("../../../migrations/inventory/from-432e785.sql")),
+            (0xa600_25b8_bb75_02b6, include_str!("../migrations/inventory/from-432e785.sql")),
+            (0xa4b8_c340_79a9_3d1f, include_str!("../migrations/inventory/from-432e785.sql")),
         ],
     },
     Conversion {
         name: "payments",
         tables: &["stale_write", "refund", "payment"],
         engines: [
-            (0x9098_def7_c4d4_095c, include_str!("../../../migrations/billing/from-432e785.sql")),
-            (0x803a_586d_0f01_be2d, include_str!("../../../migrations/billing/from-432e785.sql")),
+            (0x9098_def7_c4d4_095c, include_str!("../migrations/billing/from-432e785.sql")),
+            (0x803a_586d_0f01_be2d, include_str!("../migrations/billing/from-432e785.sql")),
         ],
     },
     Conversion {
         name: "ledger",
         tables: &["entry", "reference"],
         engines: [
-            (0x5d41_1066_d59e_4af8, include_str!("../../../migrations/gateway/from-432e785.sql")),
-            (0xeccd_f9f2_024f_9ab9, include_str!("../../../migrations/gateway/from-432e785.sql")),
+            (0x5d41_1066_d59e_4af8, include_str!("../migrations/gateway/from-432e785.sql")),
+            (0xeccd_f9f2_024f_9ab9, include_str!("../migrations/gateway/from-432e785.sql")),
         ],
     },
 ];

@@ -20,8 +20,8 @@ use crate::domain::card::Manner;
 use crate::domain::history::{History, Line};
 use crate::domain::rules::{self, Call, Decision, NewLine, Refusal};
 
-static SQLITE: Migrator = sqlx::migrate!("../../migrations/gateway/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("../../migrations/gateway/postgres");
+static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
+static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 
 /// The gateway's tables.
 pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };

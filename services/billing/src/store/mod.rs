@@ -12,8 +12,8 @@ use crate::domain::payment::Payment;
 
 pub(crate) use refunds::{Refund, RefundStatus};
 
-static SQLITE: Migrator = sqlx::migrate!("../../migrations/billing/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("../../migrations/billing/postgres");
+static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
+static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 

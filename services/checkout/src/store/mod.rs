@@ -21,8 +21,8 @@ use ticketing_types::{Money, PurchaseId};
 use crate::domain::purchase::{Order, Purchase, now};
 use crate::domain::saga::State;
 
-static SQLITE: Migrator = sqlx::migrate!("../../migrations/checkout/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("../../migrations/checkout/postgres");
+static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
+static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 

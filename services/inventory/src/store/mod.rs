@@ -22,8 +22,8 @@ use ticketing_types::{Buyer, EventId, HoldId, Money};
 
 pub(crate) use section::HoldWrite;
 
-static SQLITE: Migrator = sqlx::migrate!("../../migrations/inventory/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("../../migrations/inventory/postgres");
+static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
+static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
 

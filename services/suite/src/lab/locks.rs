@@ -110,7 +110,7 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
 /// install.
 async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("article.go"), include_str!("../../../../docs/workshop/article.go"))?;
+    std::fs::write(folder.path().join("article.go"), include_str!("../../workshop/article.go"))?;
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;

@@ -9,8 +9,8 @@ const WIDTH: usize = 100;
 macro_rules! pages {
     ($($file:literal)+) => {
         [$([
-            include_str!(concat!("../../../../docs/workshop/en/", $file)),
-            include_str!(concat!("../../../../docs/workshop/es/", $file)),
+            include_str!(concat!("../../workshop/en/", $file)),
+            include_str!(concat!("../../workshop/es/", $file)),
         ]),+]
     };
 }
