@@ -12,9 +12,9 @@ use lock_api::Call;
 use lock_core::{AcquireId, LockNames};
 use tokio::time::{Instant, sleep};
 
-use crate::client::Inner;
 use crate::error::LockError;
 use crate::session::{KeepAlivePause, Session};
+use crate::shared::Shared;
 
 /// How long one node may take to release a lock. Short, because the next client is waiting for it.
 const RELEASE_MAX: Duration = Duration::from_millis(1_500);
@@ -24,15 +24,16 @@ const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 /// One attempt of a session.
 #[derive(Debug)]
 pub(crate) struct Attempt {
-    client: Arc<Inner>,
+    client: Arc<Shared>,
     pub(crate) session: Arc<Session>,
     pub(crate) id: AcquireId,
     is_released: bool,
 }
 
 impl Attempt {
-    pub(crate) fn new(client: Arc<Inner>, session: Arc<Session>, id: AcquireId) -> Self {
-        Self { client, session, id, is_released: false }
+    pub(crate) async fn begin(client: &Arc<Shared>, deadline: Instant) -> Result<Self, LockError> {
+        let (session, id) = client.begin(deadline).await?;
+        Ok(Self { client: client.clone(), session, id, is_released: false })
     }
 
     /// Releases in a background task; dropping the future does not stop it.
@@ -56,7 +57,7 @@ impl Drop for Attempt {
 }
 
 /// Sends the release until the cluster has confirmed it, or until the session has ended and released everything.
-async fn release(client: Arc<Inner>, session: Arc<Session>, id: AcquireId) -> Result<(), LockError> {
+async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> Result<(), LockError> {
     let next_try = || (Call::Release(session.id, id), RELEASE_MAX);
     loop {
         // A keep-alive can postpone the end of the session meanwhile, so this call may have to be repeated.

@@ -40,6 +40,7 @@ mod grant;
 mod pipe;
 pub mod rules;
 mod session;
+mod shared;
 mod transport;
 
 pub use client::LockClient;

@@ -10,11 +10,11 @@ use futures::{FutureExt, Stream, StreamExt};
 use lock_api::frame::decode;
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -24,14 +24,13 @@ use super::super::identity::Identity;
 use super::super::ids::DiskId;
 use super::super::types::{PeerNode, Position, Snapshot, Vote};
 use super::channel::{Channel, Key};
+use super::failure::{broken, late, unreachable};
 use super::hello::{Hello, Purpose, has_lost_its_disk, introduce};
 use super::messages::{Answer, C, CHUNK_BYTES, Call, PeerStatus, SnapshotAnswer, SnapshotHeader};
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE};
 use super::peers::Peers;
-use super::pump::Pump;
+use super::pump::{AppendResult, Pump};
 use crate::faults::NodeFaults;
-
-pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
 
 /// Makes the links to the other members.
 #[derive(Clone)]
@@ -300,20 +299,6 @@ impl RaftNetworkV2<C> for PeerLink {
             },
         }
     }
-}
-
-pub(super) fn late(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"))
-}
-
-/// The library waits a while before it tries again.
-pub(super) fn unreachable(error: io::Error) -> RPCError<C> {
-    RPCError::Unreachable(Unreachable::new(&error))
-}
-
-/// The library tries again soon.
-pub(super) fn broken(error: io::Error) -> RPCError<C> {
-    RPCError::Network(NetworkError::new(&error))
 }
 
 fn unexpected(answer: Answer) -> RPCError<C> {

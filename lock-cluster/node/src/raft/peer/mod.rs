@@ -18,6 +18,7 @@
 
 mod channel;
 mod client;
+mod failure;
 mod founding;
 mod hello;
 mod messages;

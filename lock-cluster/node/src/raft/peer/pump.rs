@@ -19,11 +19,13 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::super::commit_hold::CommitHold;
 use super::channel::Channel;
-use super::client::{AppendResult, broken, late, unreachable};
+use super::failure::{broken, late, unreachable};
 use super::messages::C;
 use super::pace::{SIGN_OF_LIFE, STALL_DEADLINE, WINDOW};
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
+
+pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
 
 /// Bytes that may wait for the socket before the next request is taken.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;

@@ -1,0 +1,141 @@
+//! [`Shared`]: the current session of a client, and how the next one is opened.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use lock_api::{Call, Done, OpenSession};
+use lock_core::{AcquireId, FencingToken, Label, SessionId, TtlMs};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use uuid::Uuid;
+
+use crate::error::LockError;
+use crate::session::{self, Session};
+use crate::transport::Transport;
+use crate::{clock, rules};
+
+/// How long one node may take to open a session.
+const OPEN_MAX: Duration = Duration::from_millis(1_500);
+/// How long a client that closes waits for releases in progress.
+const CLOSE_MAX: Duration = Duration::from_secs(3);
+
+/// What clones, attempts and background tasks share.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) transport: Arc<Transport>,
+    ttl: TtlMs,
+    label: Label,
+    highest_token: AtomicU64,
+    session: Mutex<Option<Arc<Session>>>,
+    /// Locked while a session is opened, so that many first acquires at the same time open only one.
+    opening: tokio::sync::Mutex<()>,
+    closing: CancellationToken,
+    tasks: TaskTracker,
+    /// For the release of a grant that is dropped outside of a runtime.
+    runtime: Handle,
+}
+
+impl Shared {
+    pub(crate) fn new(transport: Transport, ttl: TtlMs, label: Label, token_floor: u64) -> Self {
+        Self {
+            transport: Arc::new(transport),
+            ttl,
+            label,
+            highest_token: AtomicU64::new(token_floor),
+            session: Mutex::default(),
+            opening: tokio::sync::Mutex::default(),
+            closing: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            runtime: Handle::current(),
+        }
+    }
+
+    /// Makes the tokens of the next session higher than this one.
+    pub(crate) fn remember_token(&self, token: u64) {
+        self.highest_token.fetch_max(token, Ordering::Relaxed);
+    }
+
+    pub(crate) async fn close(&self) {
+        self.closing.cancel();
+        self.tasks.close();
+        if timeout(CLOSE_MAX, self.tasks.wait()).await.is_err() {
+            tracing::warn!("some locks are still held until their session expires");
+        }
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.tasks.spawn_on(work, &self.runtime)
+    }
+
+    pub(crate) fn session(&self) -> Option<Arc<Session>> {
+        self.session.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Begins an attempt, in a new session if the current one accepts no more.
+    pub(crate) async fn begin(
+        self: &Arc<Self>,
+        deadline: Instant,
+    ) -> Result<(Arc<Session>, AcquireId), LockError> {
+        let begin = || {
+            let session = self.session()?;
+            let id = session.begin()?;
+            Some((session, id))
+        };
+        loop {
+            if self.closing.is_cancelled() {
+                return Err(LockError::unavailable("the lock client is closed"));
+            }
+            if let Some(attempt) = begin() {
+                return Ok(attempt);
+            }
+            let late = |_| LockError::unavailable("no session could be opened in time");
+            let _opening = timeout_at(deadline, self.opening.lock()).await.map_err(late)?;
+            if let Some(attempt) = begin() {
+                return Ok(attempt);
+            }
+            // In its own task: a session that is opened after this future was dropped is still kept alive, and closed.
+            let opened = self.spawn(open_session(self.clone(), deadline)).await;
+            opened.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string())))?;
+        }
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        // This tells the keep-alive task, which does not own `Shared`, to close the session.
+        self.closing.cancel();
+    }
+}
+
+/// Opens a session and makes it the current one.
+async fn open_session(shared: Arc<Shared>, deadline: Instant) -> Result<(), LockError> {
+    // Completely random, because the id is a secret.
+    let id = SessionId::new(Uuid::new_v4());
+    let highest_token = shared.highest_token.load(Ordering::Relaxed);
+    let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
+    let open = OpenSession { ttl_ms: shared.ttl, label: shared.label.clone(), token_floor };
+    // A repeated open keeps the session alive, so its time counts from the try that was answered.
+    let mut sent_at = clock::now();
+    let next_try = || {
+        sent_at = clock::now();
+        (Call::Open(id, open.clone()), OPEN_MAX)
+    };
+    let (answer, _) = shared.transport.call(deadline, next_try).await?;
+    let Done::Opened(opened) = answer? else {
+        return Err(LockError::unavailable("a node sent the answer to another call"));
+    };
+    let session = Arc::new(Session::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
+    shared.spawn(session::run(session.clone(), shared.transport.clone(), shared.closing.clone()));
+    let before = shared.session.lock().unwrap_or_else(PoisonError::into_inner).replace(session);
+    if let Some(before) = before {
+        before.change(rules::Session::retire);
+    }
+    Ok(())
+}
