@@ -14,6 +14,7 @@
 //! | `http/` | parses requests and answers them |
 //! | `domain/` | decides |
 //! | `store/` | SQL |
+//! | `upstream.rs` | calls inventory and billing |
 //! | `workers/` | run without requests |
 //!
 //! A purchase has the same id as its hold and its payment.
@@ -24,6 +25,7 @@ mod config;
 pub mod domain;
 mod http;
 pub mod store;
+mod upstream;
 pub mod workers;
 
 pub use config::Config;

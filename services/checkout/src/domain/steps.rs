@@ -5,16 +5,15 @@
 
 use std::time::Instant;
 
-use serde::de::DeserializeOwned;
-use service_kit::peer::Call;
 use service_kit::{CallError, Effect, Problem};
 use ticketing_types::billing::{AuthorizePayment, PaymentView, RefundPayment, RefundView};
-use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
-use ticketing_types::{CallContext, Money, RefundId};
+use ticketing_types::inventory::PlaceHold;
+use ticketing_types::{CallContext, Money, PurchaseId, RefundId};
 
 use super::Checkout;
 use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
+use crate::upstream::Upstream;
 
 /// Before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
@@ -26,43 +25,19 @@ impl Checkout {
     /// Calls the service that executes the next step of `purchase`.
     pub async fn call(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
         let (state, id) = (purchase.saga.state(), &purchase.id);
-        let called = Instant::now();
+        let (upstream, called) = (self.upstream(context), Instant::now());
         let result = match state {
             State::PlacingHold => return self.place_hold(purchase, context).await,
             State::Authorizing => self.authorize(purchase, context).await.map(|_| done(None)),
-            State::ConfirmingHold => {
-                let call = self.inventory.post(format!("/v1/holds/{id}/confirm"));
-                let hold = send::<ConfirmedHold>(call, context).await;
-                hold.map(|hold| Outcome::Done { amount: None, tickets: hold.tickets })
-            }
-            State::Capturing => {
-                let call = self.billing.post(format!("/v1/payments/{id}/capture"));
-                send::<PaymentView>(call, context).await.map(|payment| done(payment.amount))
-            }
-            State::ReleasingHold => {
-                let call = self.inventory.delete(format!("/v1/holds/{id}"));
-                send::<()>(call, context).await.map(|()| done(None))
-            }
-            State::VoidingPayment => {
-                let call = self.billing.post(format!("/v1/payments/{id}/void"));
-                send::<PaymentView>(call, context).await.map(|_| done(None))
-            }
-            State::RevokingTickets => {
-                let call = self.inventory.post(format!("/v1/holds/{id}/cancel"));
-                send::<()>(call, context).await.map(|()| done(None))
-            }
-            State::Refunding => {
-                let tickets = self.inventory.post(format!("/v1/holds/{id}/cancel"));
-                // Without an amount all that is left is refunded. The id makes a retry the same refund.
-                let refund_id =
-                    RefundId::parse(format!("cancel-{id}")).expect("a UUID and 7 characters are an id");
-                let refund = RefundPayment { id: refund_id, amount: None };
-                let money = self.billing.post(format!("/v1/payments/{id}/refunds")).json(&refund);
-                match send::<()>(tickets, context).await {
-                    Ok(()) => send::<RefundView>(money, context).await.map(|_| done(None)),
-                    Err(error) => Err(error),
-                }
-            }
+            State::ConfirmingHold => upstream
+                .confirm_hold(id)
+                .await
+                .map(|hold| Outcome::Done { amount: None, tickets: hold.tickets }),
+            State::Capturing => upstream.capture(id).await.map(|payment| done(payment.amount)),
+            State::ReleasingHold => upstream.release_hold(id).await.map(|()| done(None)),
+            State::VoidingPayment => upstream.void(id).await.map(|_| done(None)),
+            State::RevokingTickets => upstream.cancel_tickets(id).await.map(|()| done(None)),
+            State::Refunding => refund(&upstream, id).await.map(|_| done(None)),
             State::Completed | State::Rejected | State::Busy | State::Cancelled => return done(None),
         };
         if matches!(state, State::Authorizing | State::Capturing | State::VoidingPayment) {
@@ -71,18 +46,23 @@ impl Checkout {
         result.unwrap_or_else(|error| failed(state, error))
     }
 
+    pub(crate) fn upstream<'a>(&'a self, context: &'a CallContext) -> Upstream<'a> {
+        Upstream { inventory: &self.inventory, billing: &self.billing, context }
+    }
+
     async fn authorize(&self, purchase: &Purchase, context: &CallContext) -> Result<PaymentView, CallError> {
         let amount = purchase.saga.amount().expect("the price is known once the seats are held");
         let request =
             AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
-        let call = self.billing.put(format!("/v1/payments/{}", purchase.id)).json(&request);
+        let upstream = self.upstream(context);
+        let send = || upstream.authorize(&purchase.id, &request);
         match self.faults.at(PAYMENT_REQUEST, context).scope(purchase.id.as_str()).hit().await {
             // Calls alternate between the instances, so the copy goes to the other one.
             Ok(Some(Effect::Duplicate)) => {
-                let (first, copy) = tokio::join!(send(call.clone(), context), send(call, context));
+                let (first, copy) = tokio::join!(send(), send());
                 first.or(copy)
             }
-            Ok(_) => send(call, context).await,
+            Ok(_) => send().await,
             Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
         }
     }
@@ -93,11 +73,13 @@ impl Checkout {
             items: purchase.order.items.clone(),
             ttl_ms: Some(self.settings.hold_ttl),
         };
-        let call = self.inventory.put(format!("/v1/holds/{}", purchase.id)).json(&request);
-        let call = call.timeout(self.settings.lock_call_timeout);
         let mut stale = 0;
         loop {
-            match send::<HoldView>(call.clone(), context).await {
+            match self
+                .upstream(context)
+                .place_hold(&purchase.id, &request, self.settings.lock_call_timeout)
+                .await
+            {
                 Ok(hold) => {
                     let timings = &mut purchase.timings;
                     timings.lock_wait_ms += hold.timings.lock_wait_ms;
@@ -119,8 +101,11 @@ impl Checkout {
     }
 }
 
-async fn send<T: DeserializeOwned>(call: Call<'_>, context: &CallContext) -> Result<T, CallError> {
-    Ok(call.context(context).send().await?.body)
+async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Result<RefundView, CallError> {
+    upstream.cancel_tickets(id).await?;
+    // Without an amount all that is left is refunded. The id makes a retry the same refund.
+    let refund_id = RefundId::parse(format!("cancel-{id}")).expect("a UUID and 7 characters are an id");
+    upstream.refund(id, &RefundPayment { id: refund_id, amount: None }).await
 }
 
 fn done(amount: Option<Money>) -> Outcome {

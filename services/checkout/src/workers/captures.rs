@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use ticketing_types::billing::PaymentIds;
 use ticketing_types::{CallContext, PaymentKey};
 use tokio::sync::mpsc;
 
@@ -57,9 +56,8 @@ impl Checkout {
         }
         let context = CallContext { payment_key: Some(payment_key), ..CallContext::default() };
         let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
-        let call = self.billing.post("/v1/captures").context(&context).json(&PaymentIds { payment_ids });
-        let captured = call.send::<PaymentIds>().await;
-        let captured = captured.map(|answer| answer.body.payment_ids).unwrap_or_else(|error| {
+        let captured = self.upstream(&context).capture_all(payment_ids).await;
+        let captured = captured.map(|answer| answer.payment_ids).unwrap_or_else(|error| {
             tracing::warn!(%error, "payments are captured one by one");
             Vec::new()
         });

@@ -1,0 +1,70 @@
+//! The HTTP requests that checkout sends to inventory and billing.
+//!
+//! Each function sends one request. The hold and the payment of a purchase have its id, so a request that is sent again
+//! changes nothing. `domain/steps.rs` decides what an answer means for the purchase.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use service_kit::peer::Call;
+use service_kit::{CallError, Peer};
+use ticketing_types::billing::{AuthorizePayment, PaymentIds, PaymentView, RefundPayment, RefundView};
+use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
+use ticketing_types::{CallContext, PaymentId, PurchaseId};
+
+type Answer<T> = Result<T, CallError>;
+
+/// The two services, and the context that each request passes on to them.
+pub(crate) struct Upstream<'a> {
+    pub(crate) inventory: &'a Peer,
+    pub(crate) billing: &'a Peer,
+    pub(crate) context: &'a CallContext,
+}
+
+impl Upstream<'_> {
+    pub(crate) async fn place_hold(
+        &self,
+        id: &PurchaseId,
+        hold: &PlaceHold,
+        timeout: Duration,
+    ) -> Answer<HoldView> {
+        self.send(self.inventory.put(format!("/v1/holds/{id}")).json(hold).timeout(timeout)).await
+    }
+
+    pub(crate) async fn confirm_hold(&self, id: &PurchaseId) -> Answer<ConfirmedHold> {
+        self.send(self.inventory.post(format!("/v1/holds/{id}/confirm"))).await
+    }
+
+    pub(crate) async fn release_hold(&self, id: &PurchaseId) -> Answer<()> {
+        self.send(self.inventory.delete(format!("/v1/holds/{id}"))).await
+    }
+
+    pub(crate) async fn cancel_tickets(&self, id: &PurchaseId) -> Answer<()> {
+        self.send(self.inventory.post(format!("/v1/holds/{id}/cancel"))).await
+    }
+
+    pub(crate) async fn authorize(&self, id: &PurchaseId, payment: &AuthorizePayment) -> Answer<PaymentView> {
+        self.send(self.billing.put(format!("/v1/payments/{id}")).json(payment)).await
+    }
+
+    pub(crate) async fn capture(&self, id: &PurchaseId) -> Answer<PaymentView> {
+        self.send(self.billing.post(format!("/v1/payments/{id}/capture"))).await
+    }
+
+    /// Returns those of the payments that are captured now.
+    pub(crate) async fn capture_all(&self, payment_ids: Vec<PaymentId>) -> Answer<PaymentIds> {
+        self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
+    }
+
+    pub(crate) async fn void(&self, id: &PurchaseId) -> Answer<PaymentView> {
+        self.send(self.billing.post(format!("/v1/payments/{id}/void"))).await
+    }
+
+    pub(crate) async fn refund(&self, id: &PurchaseId, refund: &RefundPayment) -> Answer<RefundView> {
+        self.send(self.billing.post(format!("/v1/payments/{id}/refunds")).json(refund)).await
+    }
+
+    async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> Answer<T> {
+        Ok(call.context(self.context).send().await?.body)
+    }
+}
