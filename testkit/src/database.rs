@@ -5,6 +5,7 @@
 //! prints SKIPPED and passes. If the variable `CI` is set, it fails.
 
 use crate::server::Database;
+use crate::skip::skip;
 
 /// A new database. Dropping it deletes the database.
 #[derive(Debug)]
@@ -61,7 +62,7 @@ pub async fn postgres() -> Option<TestDb> {
     postgres_on(false).await
 }
 
-/// Creates a PostgreSQL database on a server that this process starts, for tests that [restart](TestDb::restart) it.
+/// Creates a PostgreSQL database on a server of its own, for tests that change or [restart](TestDb::restart) the server.
 ///
 /// # Panics
 /// If `CI` is set and PostgreSQL is not installed.
@@ -72,16 +73,14 @@ pub async fn own_postgres() -> Option<TestDb> {
 async fn postgres_on(own: bool) -> Option<TestDb> {
     match Database::fresh(own).await {
         Ok(database) => Some(TestDb { url: database.url().to_owned(), keep: Keep::Postgres { database } }),
-        Err(why) if is_required() => panic!("this test needs PostgreSQL: {why:#}"),
+        Err(why) if !own && std::env::var_os("TEST_DATABASE_URL").is_some() => {
+            panic!("this test needs PostgreSQL: {why:#}")
+        }
         Err(why) => {
-            eprintln!("SKIPPED: this test needs PostgreSQL ({why:#}); install it or set TEST_DATABASE_URL");
+            skip(&format!("PostgreSQL ({why:#}); install it or set TEST_DATABASE_URL"));
             None
         }
     }
-}
-
-fn is_required() -> bool {
-    ["CI", "TEST_DATABASE_URL"].into_iter().any(|name| std::env::var_os(name).is_some())
 }
 
 /// Creates a SQLite database, and a PostgreSQL database if it is installed.

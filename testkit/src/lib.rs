@@ -9,6 +9,7 @@
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Program`] starts, stops and kills a real program.
+//! * [`skip()`] reports a test that lacks a program.
 
 mod commits;
 mod cut;
@@ -19,6 +20,7 @@ mod flags;
 mod lock_server;
 mod program;
 mod server;
+mod skip;
 mod wall_clock;
 
 pub use commits::{break_commits, mend_commits};
@@ -29,4 +31,5 @@ pub use eventually::{eventually, found_within, wait_ready};
 pub use flags::check_flags;
 pub use lock_server::LockServer;
 pub use program::{Program, binary, free_ports};
+pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;

@@ -74,8 +74,7 @@ impl LockServer {
                         "put the program `consul` from https://developer.hashicorp.com/consul/install into the PATH"
                     }
                 };
-                assert!(std::env::var_os("CI").is_none(), "this test needs {name}: {why:#}; {how}");
-                eprintln!("SKIPPED: this test needs {name} ({why:#}); {how}");
+                crate::skip(&format!("{name} ({why:#}); {how}"));
                 None
             }
         }

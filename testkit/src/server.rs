@@ -22,7 +22,7 @@ use tokio::sync::Mutex;
 
 use crate::{eventually, free_ports};
 
-/// Each instance of a service can open 12 connections, and a test can start many instances.
+/// Each instance of a service can open 6 connections, and a test can start many instances.
 const CONNECTIONS_MAX: u32 = 400;
 const START_WITHIN: Duration = Duration::from_secs(60);
 
@@ -43,7 +43,7 @@ enum Server {
 }
 
 impl Database {
-    /// Chooses the name of a new database. With `own`, it is on a server of this process, which the test can restart.
+    /// Chooses the name of a new database. With `own`, it is on a server that no other test uses.
     pub(crate) async fn fresh(own: bool) -> anyhow::Result<Self> {
         let name = format!("test_{}", uuid::Uuid::new_v4().simple());
         let (server_url, server) = match std::env::var("TEST_DATABASE_URL") {
@@ -55,7 +55,8 @@ impl Database {
                 (server_url, Server::Given { admin_url })
             }
             _ => {
-                let server = OwnServer::shared().await?;
+                let server =
+                    if own { Arc::new(OwnServer::start().await?) } else { OwnServer::shared().await? };
                 (server.url.clone(), Server::Own { server })
             }
         };

@@ -21,8 +21,7 @@ impl WallClock {
         let places = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
         let mut libraries = places.map(|place| place.path().join("faketime/libfaketimeMT.so.1"));
         let Some(library) = libraries.find(|library| library.exists()) else {
-            assert!(std::env::var_os("CI").is_none(), "CI needs libfaketime (Debian: faketime)");
-            eprintln!("SKIPPED: there is no libfaketime (Debian: apt-get install faketime)");
+            crate::skip("libfaketime; apt-get install faketime");
             return None;
         };
         let clock = Self { library, file: file.to_owned() };

@@ -89,11 +89,7 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let terminal = match openpt(flags) {
         Ok(terminal) => terminal,
-        Err(why) => {
-            assert!(std::env::var_os("CI").is_none(), "no terminal: {why}");
-            eprintln!("NO TERMINAL WAS TRIED: there are none here: {why}");
-            return;
-        }
+        Err(why) => return testkit::skip(&format!("a terminal ({why})")),
     };
     grantpt(&terminal).expect("ours");
     unlockpt(&terminal).expect("usable");

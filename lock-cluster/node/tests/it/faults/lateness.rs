@@ -179,8 +179,7 @@ async fn term(cluster: &Cluster) -> u64 {
 fn a_thread_that_has_to_wait_for_a_processor_is_noticed() {
     let before = waited_by(std::process::id());
     if before.is_empty() {
-        eprintln!("THE WAIT FOR A PROCESSOR IS NOT MEASURED: this kernel keeps no schedstat");
-        return;
+        return testkit::skip_on_this_system("a kernel with schedstat");
     }
     let stop = Arc::new(AtomicBool::new(false));
     let many = 4 * thread::available_parallelism().map_or(1, usize::from);

@@ -228,11 +228,7 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     let mut fleet = Fleet::of(1);
     std::fs::create_dir_all(fleet.dir(0)).expect("a place to mount it");
     if let Some(why) = no_mounting(&fleet.dir(0)).await {
-        // `.config/nextest.toml` shows this output although the test passes.
-        eprintln!(
-            "NO FULL FILE SYSTEM WAS TRIED, only the limit on the size of files: no mounting here: {why}"
-        );
-        return;
+        return testkit::skip_on_this_system(&format!("the right to mount a file system ({why})"));
     }
     fleet.start_on_a_small_disk(0);
     fleet.ready(0).await;
