@@ -1,9 +1,11 @@
 //! PostgreSQL as people run it: with TLS, with few rights, with another encoding, behind a pooler.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
-use service_db::{Db, with_reader};
+use futures::future::join_all;
+use service_db::{Db, with_reader, with_writer};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
 use testkit::{Program, TestDb, eventually, free_ports};
 
@@ -13,8 +15,12 @@ const SOON: Duration = Duration::from_secs(30);
 
 /// Runs statements as the administrator. `{db}` is the name of the test's database.
 async fn administer(db: &TestDb, statements: &[&str]) {
+    administer_from("postgres", db, statements).await;
+}
+
+async fn administer_from(database: &str, db: &TestDb, statements: &[&str]) {
     let (server, name) = db.url().rsplit_once('/').unwrap();
-    let mut admin = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
+    let mut admin = PgConnection::connect(&format!("{server}/{database}")).await.unwrap();
     for statement in statements {
         sqlx::raw_sql(AssertSqlSafe(statement.replace("{db}", name)))
             .execute(&mut admin)
@@ -75,12 +81,42 @@ async fn pgbouncer_is_named_as_the_cause() {
     let mut command = tokio::process::Command::new("/usr/sbin/pgbouncer");
     command.args(is_root.then_some("--user=nobody")).arg(settings);
     let Ok(_pooler) = Program::spawn("pgbouncer", command) else {
-        assert!(std::env::var_os("CI").is_none(), "this test needs pgbouncer");
-        return eprintln!("SKIPPED: this test needs pgbouncer; apt-get install pgbouncer");
+        return testkit::skip("pgbouncer; apt-get install pgbouncer");
     };
     let url = format!("postgres://me@127.0.0.1:{port}/shop");
     eventually(SOON, "a refusal that names it", async || {
         refusal(&url).await.contains("PgBouncer").then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_that_is_created_on_a_latin1_server_stores_any_name() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    // As after `initdb --encoding LATIN1`.
+    let template = [
+        "alter database template1 is_template false",
+        "drop database template1",
+        "create database template1 encoding 'LATIN1' template template0",
+    ];
+    administer(&db, &template).await;
+    administer_from("template1", &db, &["drop database postgres with (force)", "create database postgres"])
+        .await;
+    New::of("美咲", 1).insert(&connect(db.url()).await).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_busy_shops_fit_into_the_default_number_of_connections() {
+    /// Two instances of three services, and the card gateway. A load test starts a second shop.
+    const INSTANCES: usize = 2 * 7;
+    /// PostgreSQL keeps 3 of its 100 for administrators.
+    const ALLOWED: usize = 97;
+    const SLOW: &str = "select pg_backend_pid() from pg_sleep(0.05)";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    let reads = (0..20).map(async |_| with_reader!(db, c => sqlx::query_scalar(SLOW).fetch_one(c).await));
+    let writes = (0..20).map(async |_| with_writer!(db, c => sqlx::query_scalar(SLOW).fetch_one(c).await));
+    let (reads, writes) = tokio::join!(join_all(reads), join_all(writes));
+    let connections: BTreeSet<i32> = reads.into_iter().chain(writes).map(Result::unwrap).collect();
+    assert!(connections.len() * INSTANCES <= ALLOWED, "an instance opens {}", connections.len());
 }

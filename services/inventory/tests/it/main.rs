@@ -8,3 +8,4 @@ mod paused;
 mod races;
 mod raft;
 mod shop;
+mod vanished;
