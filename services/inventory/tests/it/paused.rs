@@ -16,7 +16,7 @@ const TRIES: u64 = 5;
 const SOON: Duration = Duration::from_secs(60);
 
 /// Pauses the holders of five events at the same time. Returns the answers to them, and how many tickets were sold twice.
-async fn holders_are_paused(shop: &Shop, strategy: Strategy, pause: &str) -> (Vec<Reply>, i64) {
+async fn holders_are_paused(shop: Shop, strategy: Strategy, pause: &str) -> (Vec<Reply>, i64) {
     let fault = format!("inventory.critical-section=pause={pause}");
     let headers = [("lock-strategy", strategy.name()), ("fault", &fault)];
     let events: Vec<_> = (0..TRIES).map(|number| format!("{strategy}-{number}")).collect();
@@ -47,6 +47,7 @@ async fn holders_are_paused(shop: &Shop, strategy: Strategy, pause: &str) -> (Ve
         }
         oversold += shop.stock(event).await.oversold;
     }
+    shop.close().await;
     (replies, oversold)
 }
 
@@ -58,28 +59,30 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_a
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::start(NodeConfig::alone(dir.path())).await.expect("a lock node");
     let db = testkit::sqlite();
-    let shop = Shop::open_with(&db, 2, |config| {
-        config.guard.cluster.lock_urls = vec![node.client_url().into()];
-        config.guard.session_ttl = Duration::from_secs(2);
-        config.guard.rivals = RivalArgs {
-            redis_url: Some(redis.url()),
-            etcd_urls: vec![etcd.url()],
-            consul_url: Some(consul.url()),
-        };
-    })
-    .await;
-    for strategy in [Strategy::Redis, Strategy::RaftUnfenced] {
-        let (_, oversold) = holders_are_paused(&shop, strategy, "6s").await;
+    // Each strategy has its own instances, so that all pauses pass at the same time.
+    let open = || {
+        Shop::open_with(&db, 2, |config| {
+            config.guard.cluster.lock_urls = vec![node.client_url().into()];
+            config.guard.session_ttl = Duration::from_secs(2);
+            config.guard.rivals = RivalArgs {
+                redis_url: Some(redis.url()),
+                etcd_urls: vec![etcd.url()],
+                consul_url: Some(consul.url()),
+            };
+        })
+    };
+    let unchecked = [Strategy::Redis, Strategy::RaftUnfenced].map(async |strategy| {
+        let (_, oversold) = holders_are_paused(open().await, strategy, "12s").await;
         assert!(oversold >= 1, "{strategy} oversold in none of {TRIES} tries");
-    }
+    });
     // A session of Consul lives for 10 to 20 seconds.
-    for (strategy, pause) in [(Strategy::Raft, "6s"), (Strategy::Etcd, "8s"), (Strategy::Consul, "25s")] {
-        let (replies, oversold) = holders_are_paused(&shop, strategy, pause).await;
+    let checked = [Strategy::Raft, Strategy::Etcd, Strategy::Consul].map(async |strategy| {
+        let (replies, oversold) = holders_are_paused(open().await, strategy, "25s").await;
         assert_eq!(oversold, 0, "{strategy}");
         for reply in replies {
             reply.is_problem(409, "stale-fencing-token");
         }
-    }
-    shop.close().await;
+    });
+    tokio::join!(join_all(unchecked), join_all(checked));
     node.shutdown().await;
 }

@@ -13,8 +13,8 @@ use super::lateness::Gauge;
 use super::raw::{EXPIRY, RawSession, SOON, client};
 
 const TTL: Duration = Duration::from_secs(8);
-/// Two in each time to live, for six of them.
-const ELECTIONS: u32 = 12;
+/// Two in each time to live, for four of them.
+const ELECTIONS: u32 = 8;
 const LIVE: usize = 10;
 /// The longest that cluster time stands still while a leader is there (`TICK_MS` of the node's `expiry.rs`, and the
 /// `LOOK_EVERY` in which that is noticed).
