@@ -9,6 +9,7 @@
 //! | [`hosts`] | refuses requests that a foreign web page may have sent |
 //! | [`peer`] | calls another service; the outcome is done, not done or **unknown** |
 //! | [`Outgoing`] | one request to one instance, over the network or inside this process |
+//! | [`Attempts`] | how often, and after which pauses, something is tried again |
 //! | [`faults`] | fault injection at named points |
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
 //! | [`server`] | binds, serves, drains; [`Seats`] decides which connection is closed when a port is full |
@@ -16,7 +17,7 @@
 //! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
 //! | [`bearer`], [`secret`] | tokens, and secrets from files or the environment |
 //! | [`args`], [`shutdown`], [`limits`] | common flags, signals, the limit of open files |
-//! | [`machine`] | describes the machine, for reports of measurements |
+//! | [`machine`], [`table()`] | the description of the machine and the style of tables, for reports |
 //!
 //! The start of a service:
 //!
@@ -33,7 +34,9 @@
 //! ```
 
 pub mod args;
+mod attempts;
 pub mod bearer;
+mod client;
 mod effect;
 pub mod extract;
 pub mod faults;
@@ -52,11 +55,13 @@ pub mod secret;
 pub mod server;
 pub mod service;
 pub mod shutdown;
+mod table;
 mod tasks;
 pub mod telemetry;
 pub mod traces;
 
 pub use args::{LockArgs, LogFormat, PresenterArgs, ServiceArgs, TelemetryArgs};
+pub use attempts::{Attempts, pause_after};
 pub use effect::{Effect, FaultSpec};
 pub use extract::{ApiJson, ApiPath, ApiQuery};
 pub use faults::{Faults, RequestFault};
@@ -71,4 +76,5 @@ pub use seats::{Seat, Seats};
 pub use secret::Secret;
 pub use server::{Running, Starting, bind, serve};
 pub use service::HttpService;
+pub use table::{table, table_of_numbers};
 pub use tasks::{Tasks, repeat};

@@ -22,7 +22,7 @@ use tokio_util::{
 };
 use tower::ServiceExt as _;
 
-use crate::peer::causes;
+use crate::client::causes;
 
 /// The services of this process, by base URL.
 static SERVICES: RwLock<BTreeMap<String, Service>> = RwLock::new(BTreeMap::new());

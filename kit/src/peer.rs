@@ -10,9 +10,9 @@
 //! A peer has several instances over one database. Calls alternate between them. An instance that refuses the connection is
 //! skipped.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use bytes::Bytes;
@@ -22,33 +22,11 @@ use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::attempts::Attempts;
+pub use crate::client::{causes, http_client, http_client_builder};
 use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
 use crate::{input, traces};
-
-/// The pause between two attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-/// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
-pub fn http_client() -> reqwest::Client {
-    http_client_builder()
-        .redirect(reqwest::redirect::Policy::none())
-        .tcp_nodelay(true)
-        .connect_timeout(Duration::from_secs(1))
-        .pool_max_idle_per_host(1024)
-        // Shorter than the server's: a call on a connection that the server just closed has an unknown outcome.
-        .pool_idle_timeout(Duration::from_secs(20))
-        .build()
-        .expect("the builder has checked the certificates")
-}
-
-/// Begins a client that ignores the proxy variables of the environment, and works without CA certificates.
-pub fn http_client_builder() -> reqwest::ClientBuilder {
-    // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
-    static HAS_CERTIFICATES: LazyLock<bool> = LazyLock::new(|| reqwest::Client::builder().build().is_ok());
-    let builder = reqwest::Client::builder().no_proxy();
-    if *HAS_CERTIFICATES { builder } else { builder.tls_certs_only([]) }
-}
 
 /// Why a call did not succeed, by what the caller can do next.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -218,16 +196,14 @@ impl Call<'_> {
 
     /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be repeated.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
-        let deadline = Instant::now() + limit;
+        let mut attempts = Attempts::within(limit);
         loop {
-            let pause = rand::random_range(RETRY_PAUSE / 2..=RETRY_PAUSE);
-            match self.send().await {
-                Err(CallError::Busy { .. } | CallError::Unreachable { .. } | CallError::Unknown { .. })
-                    if Instant::now() + pause < deadline =>
-                {
-                    tokio::time::sleep(pause).await;
-                }
-                result => return result,
+            let error = match self.send().await {
+                result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
+                Err(error) => error,
+            };
+            if !attempts.again().await {
+                return Err(error);
             }
         }
     }
@@ -260,10 +236,4 @@ fn classify<T: DeserializeOwned>(
         _ if status.is_client_error() => CallError::Refused { peer, problem },
         _ => CallError::Unknown { peer, reason: problem.to_string() },
     })
-}
-
-/// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting part.
-pub fn causes(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -32,8 +32,11 @@ use tracing::{Span, Subscriber};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
+use crate::client::http_client;
 use crate::input::without_password;
-use crate::service::TRACEPARENT;
+
+/// The header of W3C Trace Context.
+pub const TRACEPARENT: &str = "traceparent";
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a request, which
 /// the logs leave out.
@@ -51,12 +54,8 @@ pub(crate) fn layer<S>(url: String) -> impl Layer<S> + use<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    let exporter = Exporter {
-        url,
-        http: crate::http_client(),
-        runtime: Handle::current(),
-        is_failing: AtomicBool::new(false),
-    };
+    let exporter =
+        Exporter { url, http: http_client(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
     // The default configuration has read OTEL_TRACES_SAMPLER and its argument.
     let sampler = Sampler(Config::default().sampler);
     let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
@@ -101,12 +100,11 @@ pub fn traceparent() -> Option<String> {
     id.is_valid().then(|| format!("00-{}-{}-{:02x}", id.trace_id(), id.span_id(), id.trace_flags()))
 }
 
-/// Does what [`join`] does for a request. Everything that the request causes then has `span` as its parent.
-pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &mut HeaderMap) {
+/// Does what [`join`] does for a request.
+pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
     if PROVIDER.get().is_some() {
         span.set_attribute("url.path", path.to_owned());
         join(span, service, headers.get(TRACEPARENT).and_then(|value| value.to_str().ok()));
-        span.in_scope(|| send(headers));
     }
 }
 

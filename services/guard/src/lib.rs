@@ -29,7 +29,6 @@
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
 mod args;
-mod attempts;
 mod cost;
 mod entry;
 mod error;
@@ -40,9 +39,9 @@ mod queue;
 mod strategy;
 
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
-pub use attempts::{Attempts, pause_after};
 pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
 pub use guards::Guards;
 pub use lock_client::ClientConfig;
 pub use queue::Mutexes;
+pub use service_kit::{Attempts, pause_after};

@@ -6,9 +6,9 @@
 use std::time::{Duration, Instant};
 
 use chrono::Utc;
-use guard::Attempts;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service_kit::Attempts;
 use service_kit::CallError;
 use ticketing_types::{CallContext, PaymentId};
 

@@ -14,7 +14,7 @@ use std::slice;
 use std::time::Duration;
 
 use chrono::{DateTime, SubsecRound as _, Utc};
-use guard::Attempts;
+use service_kit::Attempts;
 use service_kit::CallError;
 use ticketing_types::billing::AuthorizePayment;
 use ticketing_types::gateway::{Authorize, Capture, Captures, LedgerEntry, Void};

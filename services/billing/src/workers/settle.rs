@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use guard::pause_after;
+use service_kit::pause_after;
 use service_kit::repeat;
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 use tokio_util::sync::CancellationToken;

@@ -10,8 +10,8 @@ use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
 
 use chrono::{DateTime, Utc};
-use guard::Attempts;
 use service_db::is_outcome_unknown;
+use service_kit::Attempts;
 use service_kit::traces;
 use tracing::Instrument as _;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use guard::{Attempts, pause_after};
 use service_db::{Engine, with_reader, with_writer};
+use service_kit::{Attempts, pause_after};
 use sqlx::{AssertSqlSafe, types::Json};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord};
 use ticketing_types::{Buyer, Cart, EventId, PurchaseId};

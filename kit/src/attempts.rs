@@ -6,39 +6,37 @@
 
 use std::time::{Duration, Instant};
 
-use rand::RngExt as _;
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 
-/// The longest pause after the first failure, and after many.
-const FIRST_BOUND: Duration = Duration::from_millis(20);
-const LAST_BOUND: Duration = Duration::from_millis(500);
+/// The longest pause after each failure.
+const BOUNDS: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(20))
+    .with_max_delay(Duration::from_millis(500));
 
+/// The tries of one operation.
 #[derive(Debug)]
 pub struct Attempts {
-    failed: u32,
-    tries_max: u32,
+    bounds: ExponentialBackoff,
     deadline: Instant,
 }
 
 impl Attempts {
     /// For what can fail often, such as writes under contention: tries until `wait` is over.
     pub fn within(wait: Duration) -> Self {
-        Self { failed: 0, tries_max: u32::MAX, deadline: Instant::now() + wait }
+        Self { bounds: BOUNDS.without_max_times().build(), deadline: Instant::now() + wait }
     }
 
-    /// For failures that should pass soon, such as a lost connection.
+    /// For failures that should pass soon, such as a lost connection. No try begins after ten seconds.
     pub fn few(tries_max: u32) -> Self {
-        Self { tries_max, ..Self::within(Duration::from_secs(10)) }
+        let bounds = BOUNDS.with_max_times(tries_max.saturating_sub(1) as usize).build();
+        Self { bounds, deadline: Instant::now() + Duration::from_secs(10) }
     }
 
     /// Waits after a failed try. Returns `false` if this was the last one.
     #[must_use = "`false` means to give up"]
     pub async fn again(&mut self) -> bool {
-        self.failed += 1;
-        if self.failed >= self.tries_max {
-            return false;
-        }
-        let bound = pause_after(self.failed, FIRST_BOUND, LAST_BOUND);
-        let pause = rand::rng().random_range(Duration::ZERO..=bound);
+        let Some(bound) = self.bounds.next() else { return false };
+        let pause = rand::random_range(Duration::ZERO..=bound);
         if Instant::now() + pause >= self.deadline {
             return false;
         }

@@ -1,0 +1,208 @@
+//! The tower layers between the server and the handlers of a service.
+//!
+//! A request passes them from the first to the last, and its response from the last to the first.
+
+use std::{
+    future, io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use axum::{
+    BoxError, Router,
+    body::{Body, Bytes, HttpBody as _},
+    error_handling::HandleErrorLayer,
+    extract::{MatchedPath, Request, State},
+    http::{HeaderName, HeaderValue, StatusCode},
+    middleware::{Next, from_fn, from_fn_with_state},
+    response::{IntoResponse as _, Response},
+};
+use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
+use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
+use tracing::{Span, field::Empty};
+
+use crate::{
+    extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
+    faults::{Faults, RequestFault},
+    metrics::Metrics,
+    problem::{self, Problem},
+    seats::Seat,
+    traces::{self, TRACEPARENT},
+};
+
+/// Names the instance that sent the response, so that clients can see the load balancing.
+const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
+
+/// What the layers need to know of a service.
+pub(super) struct Layers {
+    pub(super) service: &'static str,
+    pub(super) instance: Arc<str>,
+    pub(super) metrics: Metrics,
+    pub(super) faults: Faults,
+    pub(super) in_flight_max: usize,
+    pub(super) long_bodies: &'static [&'static str],
+}
+
+impl Layers {
+    pub(super) fn around(self, routes: Router) -> Router {
+        let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
+        let served_by = HeaderValue::from_str(&instance).unwrap_or(HeaderValue::from_static("unnamed"));
+        let refused = metrics.refused.clone();
+        let refuse = move |_: BoxError| {
+            refused.inc();
+            future::ready(overloaded())
+        };
+        let trace = TraceLayer::new_for_http()
+            .make_span_with(move |request: &Request| span(service, &instance, request))
+            .on_request(())
+            .on_response(log)
+            .on_eos(())
+            .on_failure(());
+        let stack = ServiceBuilder::new()
+            .layer(from_fn_with_state(faults, inject_faults))
+            .layer(from_fn(complete_problem))
+            // Before the limit: a client that sends its body slowly must not count among the requests in progress.
+            .layer(from_fn_with_state(long_bodies, read_body))
+            .layer(HandleErrorLayer::new(refuse))
+            .load_shed()
+            // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with the body, so
+            // an event stream does not count.
+            .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
+            // The front door keeps the name of the service whose response it passes on.
+            .layer(SetResponseHeaderLayer::if_not_present(SERVED_BY, served_by))
+            .layer(trace)
+            .map_request(become_parent)
+            .layer(from_fn_with_state(Arc::new(metrics), count))
+            .layer(CatchPanicLayer::custom(panicked));
+        routes.layer(stack)
+    }
+}
+
+/// Gives the handler the fault points, and drops its response if a fault asks for that.
+async fn inject_faults(State(faults): State<Faults>, mut request: Request, next: Next) -> Response {
+    let fault = RequestFault::default();
+    request.extensions_mut().insert(fault.clone());
+    request.extensions_mut().insert(faults);
+    let response = next.run(request).await;
+    if fault.is_reply_dropped() { lost_reply() } else { response }
+}
+
+/// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper closes the
+/// connection. To the client this looks like a crash between the work and the response.
+fn lost_reply() -> Response {
+    let broken =
+        futures::stream::once(async { Err::<Bytes, _>(io::Error::other("reply dropped by a fault")) });
+    Response::new(Body::from_stream(broken))
+}
+
+/// Adds the path of the request to a problem.
+pub(super) async fn complete_problem(request: Request, next: Next) -> Response {
+    let path = request.uri().path().to_owned();
+    problem::complete(next.run(request).await, &path)
+}
+
+/// Reads the whole body, within its limits of size and time.
+async fn read_body(
+    State(long_bodies): State<&'static [&'static str]>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    if long_bodies.contains(&route(&request)) {
+        request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
+    }
+    if !request.body().is_end_stream() {
+        let (parts, body) = request.into_parts();
+        let bytes = read_body_of(&parts, body).await?;
+        request = Request::from_parts(parts, bytes.into());
+        if let Some(seat) = request.extensions().get::<Arc<Seat>>() {
+            seat.work();
+        }
+    }
+    Ok(next.run(request).await)
+}
+
+fn overloaded() -> Problem {
+    Problem::busy("overloaded", Duration::from_secs(1))
+        .detail("too many requests are in progress; this one was not executed")
+}
+
+/// Opens the span of a request. The handler records the empty fields that it knows.
+fn span(service: &'static str, instance: &str, request: &Request) -> Span {
+    let route = route(request);
+    let span = tracing::info_span!(
+        "request",
+        service.instance = %instance,
+        http.method = %request.method(),
+        http.route = %route,
+        http.status = Empty,
+        trace.id = trace_id(request),
+        purchase.id = Empty,
+        payment.id = Empty,
+        hold.id = Empty,
+        event.id = Empty,
+        lock.name = Empty,
+        fencing_token = Empty,
+        strategy = Empty,
+        duration_ms = Empty,
+    );
+    // The id of a lock session is a secret, and must not reach the collector.
+    let exported_path = if route.contains("{session_id}") { route } else { request.uri().path() };
+    traces::receive(&span, service, exported_path, request.headers());
+    span
+}
+
+fn trace_id(request: &Request) -> &str {
+    let value = request.headers().get(TRACEPARENT);
+    value.and_then(|value| value.to_str().ok()?.split('-').nth(1)).unwrap_or_default()
+}
+
+fn log(response: &Response, took: Duration, span: &Span) {
+    let status = response.status();
+    span.record("http.status", status.as_u16());
+    span.record("duration_ms", took.as_secs_f64() * 1000.0);
+    let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
+    match status {
+        // A busy service responds with 503. Every other 5xx is a defect.
+        StatusCode::SERVICE_UNAVAILABLE => tracing::debug!(problem = slug, "answered"),
+        _ if status.is_server_error() => tracing::warn!(problem = slug, "answered"),
+        _ => tracing::debug!(problem = slug, "answered"),
+    }
+}
+
+/// Makes the span of the request the parent of the calls that pass its headers on.
+fn become_parent(mut request: Request) -> Request {
+    traces::send(request.headers_mut());
+    request
+}
+
+async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next) -> Response {
+    let (started, method, route) = (Instant::now(), request.method().clone(), route(&request).to_owned());
+    metrics.in_flight.inc();
+    let _in_flight = Decrement(&metrics);
+    let response = next.run(request).await;
+    metrics.observe(method.as_str(), &route, response.status().as_u16(), started.elapsed());
+    response
+}
+
+/// Counts down also if the client disconnects and the handler is dropped.
+struct Decrement<'a>(&'a Metrics);
+
+impl Drop for Decrement<'_> {
+    fn drop(&mut self) {
+        self.0.in_flight.dec();
+    }
+}
+
+fn panicked(cause: Box<dyn std::any::Any + Send + 'static>) -> Response {
+    let cause = cause
+        .downcast_ref::<&str>()
+        .map(|text| (*text).to_owned())
+        .or_else(|| cause.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "not a text".to_owned());
+    tracing::error!(panic = %cause, "a handler panicked");
+    Problem::internal().into_response()
+}
+
+fn route(request: &Request) -> &str {
+    request.extensions().get::<MatchedPath>().map_or("(none)", MatchedPath::as_str)
+}
