@@ -2,13 +2,13 @@
 //!
 //! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use buyers::{
     Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge, round,
 };
+use indicatif::{ProgressBar, ProgressStyle};
 use service_kit::Machine;
 
 use crate::attack;
@@ -102,7 +102,7 @@ async fn all_rounds(
     shop: &Shop,
     experiment: Experiment,
 ) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
-    print(&format!("{}\n", experiment.title()));
+    eprintln!("{}", experiment.title());
     let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
     let mut sides: Vec<_> = experiment.sides(args).into_iter().map(side).collect();
     let mut timelines = Vec::new();
@@ -153,27 +153,22 @@ async fn one_round(
         () = show_progress(&progress, label) => unreachable!("it never ends"),
     };
     let report = RoundReport { goose_requests, ..judge::round(&evidence) };
-    print(&format!("{label} {:5.1} s  {}: {}\n", report.wall_ms / 1000.0, report.verdict, report.reason));
+    eprintln!("{label} {:5.1} s  {}: {}", report.wall_ms / 1000.0, report.verdict, report.reason);
     Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
 }
 
-/// Shows on a terminal how far the round is, twice per second. A log gets a line per finished round only.
+/// Shows on a terminal how far the round is, until it is dropped. A log gets a line per finished round only.
 async fn show_progress(progress: &Progress, label: &str) {
+    let style =
+        ProgressStyle::with_template("{prefix} {bar:30} {pos}/{len} {msg}").expect("a valid template");
+    let bar = ProgressBar::no_length().with_style(style).with_prefix(label.to_owned());
     loop {
-        if std::io::stderr().is_terminal() {
-            let now = progress.now();
-            let phase = format!("{:?}", now.phase).to_lowercase();
-            print(&format!("{label} {phase} {}/{}  ", now.answered, now.expected));
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        let now = progress.now();
+        bar.set_length(now.expected);
+        bar.set_position(now.answered);
+        bar.set_message(format!("{:?}", now.phase).to_lowercase());
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
-}
-
-/// Replaces the current line.
-#[allow(clippy::print_stderr)]
-fn print(text: &str) {
-    let clear = if std::io::stderr().is_terminal() { "\r\x1b[2K" } else { "" };
-    eprint!("{clear}{text}");
 }
 
 /// Whether the median round needed longer than this to serve 99 of 100 buyers, or did not serve that many.

@@ -90,33 +90,33 @@ impl Contender {
 
 /// Returns the table, with one line per strategy and figure.
 fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
-    let mut text = " ".repeat(46);
-    text.extend(contenders.iter().map(|contender| format!("{:>9}", contender.name)));
-    text += if contenders.len() == 2 { "    ratio\n" } else { "\n" };
+    let names = contenders.iter().map(|contender| contender.name);
+    let heads = ["", ""].into_iter().chain(names).chain((contenders.len() == 2).then_some("ratio"));
+    let mut table = service_kit::table_of_numbers(heads, 2);
     let rows: BTreeSet<_> =
         contenders.iter().flat_map(|contender| contender.figures.keys().copied()).collect();
     for &strategy in strategies {
         for &(_, figure) in rows.iter().filter(|row| row.0 == strategy) {
             let values: Vec<_> =
                 contenders.iter().map(|contender| contender.result(strategy, figure)).collect();
-            text += &line(strategy.name(), &figure.name(), &values, figure.decimals());
+            table.add_row(row(strategy.name(), &figure.name(), &values, figure.decimals()));
         }
     }
     let memory: Vec<_> = contenders.iter().map(|contender| contender.target.peak_memory_mb()).collect();
-    text + &line("", "peak memory, MB", &memory, 0)
+    table.add_row(row("", "peak memory, MB", &memory, 0)).trim_fmt() + "\n"
 }
 
-fn line(strategy: &str, figure: &str, values: &[Option<f64>], decimals: usize) -> String {
-    let mut line = format!("{strategy:<14}{figure:<32}");
-    for value in values {
-        line += &value.map_or(format!("{:>9}", "–"), |value| format!("{value:>9.decimals$}"));
-    }
+fn row(strategy: &str, figure: &str, values: &[Option<f64>], decimals: usize) -> Vec<String> {
+    let mut row = vec![strategy.to_owned(), figure.to_owned()];
+    row.extend(
+        values.iter().map(|value| value.map_or("–".to_owned(), |value| format!("{value:.decimals$}"))),
+    );
     if let [Some(this), Some(against)] = *values
         && against > 0.0
     {
-        line += &format!("{:>7.2} ×", this / against);
+        row.push(format!("{:.2} ×", this / against));
     }
-    line + "\n"
+    row
 }
 
 fn settings(args: &ThroughputArgs, target: &Target) -> String {

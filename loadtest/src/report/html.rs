@@ -1,11 +1,29 @@
 //! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a phone.
+//!
+//! This file calculates what is shown. `templates/report.html` has the markup, and escapes all text.
 
+use askama::Template;
 use buyers::{StrategyReport, StrategyVerdict};
 
-use super::{Comparison, ExperimentReport, SideReport, Timeline};
+use super::{Comparison, Sale, Timeline};
 
 /// Sales in the picture of a round. More would be too thin to see.
 const SALES_SHOWN: usize = 40;
+
+#[derive(Template)]
+#[template(path = "report.html")]
+struct Page<'a> {
+    comparison: &'a Comparison,
+    charts: [Chart; 3],
+}
+
+/// One bar per strategy. The legend names the parts of a bar.
+struct Chart {
+    title: &'static str,
+    note: &'static str,
+    legend: &'static [&'static str],
+    bars: Vec<Bar>,
+}
 
 /// A row of a bar chart: its name, the values of its parts, and the numbers in words.
 struct Bar {
@@ -37,120 +55,74 @@ pub(super) fn page(comparison: &Comparison) -> String {
         bar(strategy, vec![ms.p50, ms.p95 - ms.p50, ms.p99 - ms.p95], words)
     });
     let charts = [
-        chart(
-            "The last tickets: how many were sold",
-            "The worst round of each strategy.",
-            &["a seat each", "no seat left"],
-            sold.collect(),
-        ),
-        chart(
-            "The price of inventory's lock",
-            "Milliseconds per critical section. A buyer waits while others hold the lock.",
-            &["waiting", "holding", "releasing"],
-            price.collect(),
-        ),
-        chart(
-            "Time until a ticket or a refusal",
-            "All buyers send at the same moment, so most of this time is spent in queues.",
-            &["half of the buyers", "95 of 100", "99 of 100"],
-            latency.collect(),
-        ),
+        Chart {
+            title: "The last tickets: how many were sold",
+            note: "The worst round of each strategy.",
+            legend: &["a seat each", "no seat left"],
+            bars: sold.collect(),
+        },
+        Chart {
+            title: "The price of inventory's lock",
+            note: "Milliseconds per critical section. A buyer waits while others hold the lock.",
+            legend: &["waiting", "holding", "releasing"],
+            bars: price.collect(),
+        },
+        Chart {
+            title: "Time until a ticket or a refusal",
+            note: "All buyers send at the same moment, so most of this time is spent in queues.",
+            legend: &["half of the buyers", "95 of 100", "99 of 100"],
+            bars: latency.collect(),
+        },
     ];
-    format!(
-        "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" \
-         content=\"width=device-width\"><title>Last Ticket: strategies side by side</title>\n<style>{}</style>\n\
-         <h1>Strategies side by side</h1>\n<p>{}</p>\n{}{}{}\n\
-         <footer>{}. Version {}. All numbers are in report.json.</footer></html>\n",
-        include_str!("style.css"),
-        escape(&comparison.settings),
-        comparison.experiments.iter().map(experiment).collect::<String>(),
-        charts.concat(),
-        comparison.timelines.iter().filter(|t| !t.sales.is_empty()).map(timeline).collect::<String>(),
-        escape(&comparison.machine.to_string()),
-        comparison.version,
-    )
-}
-
-fn experiment(report: &ExperimentReport) -> String {
-    format!(
-        "<h2>{}</h2><p>{}</p>\n<ul class=\"verdicts\">{}</ul>\n",
-        report.name.title(),
-        escape(&report.description()),
-        report.sides.iter().map(verdict).collect::<String>()
-    )
-}
-
-fn verdict(SideReport { setting, result: report }: &SideReport) -> String {
-    let class = match report.verdict {
-        StrategyVerdict::Pass => "good",
-        StrategyVerdict::Fail | StrategyVerdict::RaceReproduced => "bad",
-        _ => "open",
-    };
-    format!(
-        "<li><b class=\"{class}\">{}</b> <strong>{}</strong> <span>{}</span></li>\n",
-        report.verdict,
-        setting,
-        escape(&report.reason)
-    )
+    Page { comparison, charts }.to_string()
 }
 
 fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
     Bar { name: strategy.name.to_string(), parts, words }
 }
 
-/// Draws one bar per row. The longest has the full width.
-fn chart(title: &str, note: &str, legend: &[&str], bars: Vec<Bar>) -> String {
-    if bars.is_empty() {
-        return String::new();
+impl Chart {
+    /// Returns the width of a part of a bar. The longest bar has the full width.
+    fn percent(&self, part: &f64) -> f64 {
+        let longest = self.bars.iter().map(|bar| bar.parts.iter().sum()).fold(f64::MIN_POSITIVE, f64::max);
+        part / longest * 100.0
     }
-    let longest = bars.iter().map(|bar| bar.parts.iter().sum()).fold(f64::MIN_POSITIVE, f64::max);
-    let kind = if legend.len() == 2 { "stock" } else { "time" };
-    let legend = legend.iter().enumerate().map(|(n, word)| format!("<i class=\"p{n}\"></i>{word} "));
-    let mut html = format!(
-        "<section class=\"{kind}\"><h2>{title}</h2><p>{note}</p><p class=\"legend\">{}</p>\n",
-        legend.collect::<String>()
-    );
-    for bar in bars {
-        let parts = bar.parts.iter().enumerate();
-        let parts = parts.map(|(n, part)| {
-            format!("<i class=\"p{n}\" style=\"width:{:.2}%\"></i>", part / longest * 100.0)
+}
+
+impl Timeline {
+    fn shown(&self) -> &[Sale] {
+        &self.sales[..self.sales.len().min(SALES_SHOWN)]
+    }
+
+    fn shown_ms(&self) -> f64 {
+        self.shown().iter().map(|sale| sale.written_ms).fold(0.1, f64::max)
+    }
+
+    /// Returns where the line of a sale begins and ends, in a picture that is 1000 wide.
+    fn line(&self, sale: &Sale) -> (f64, f64) {
+        let x = |ms: f64| (ms / self.shown_ms() * 980.0).round() + 8.0;
+        (x(sale.read_ms), x(sale.written_ms))
+    }
+
+    fn collisions(&self) -> usize {
+        self.sales.iter().filter(|sale| sale.collides).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_stays_text() {
+        let page = page(&Comparison {
+            version: "<script>".to_owned(),
+            machine: service_kit::Machine::describe(),
+            settings: "<script>".to_owned(),
+            experiments: Vec::new(),
+            strategies: Vec::new(),
+            timelines: Vec::new(),
         });
-        html += &format!(
-            "<div><strong>{}</strong><span class=\"bar\">{}</span><span>{}</span></div>\n",
-            bar.name,
-            parts.collect::<String>(),
-            bar.words
-        );
+        assert_eq!((page.matches("<script").count(), page.matches("&#60;script").count()), (0, 2));
     }
-    html + "</section>\n"
-}
-
-/// Draws one line per sale, from its read of the stock to its write. A sale that read an old number is red.
-fn timeline(timeline: &Timeline) -> String {
-    let shown = &timeline.sales[..timeline.sales.len().min(SALES_SHOWN)];
-    let end = shown.iter().map(|sale| sale.written_ms).fold(0.1, f64::max);
-    let mut lines = String::new();
-    for (n, sale) in shown.iter().enumerate() {
-        let (from, to, y) =
-            (sale.read_ms / end * 980.0 + 8.0, sale.written_ms / end * 980.0 + 8.0, n * 9 + 8);
-        let class = if sale.collides { "bad" } else { "good" };
-        lines += &format!(
-            "<g class=\"{class}\"><path d=\"M{from:.1} {y}H{to:.1}\"/><circle cx=\"{from:.1}\" cy=\"{y}\" r=\"4\"/></g>"
-        );
-    }
-    let collisions = timeline.sales.iter().filter(|sale| sale.collides).count();
-    format!(
-        "<section><h2>Reads and writes of the stock: {}</h2><p>The first {} sales of round 1, in {end:.0} ms. Each line starts \
-         when a sale reads the number of free seats, and ends when it writes the new number. {collisions} of {} sales \
-         <b class=\"bad\">read an old number</b>, because an earlier sale had not written yet.</p>\n<svg viewBox=\"0 0 1000 \
-         {}\">{lines}</svg></section>\n",
-        timeline.strategy,
-        shown.len(),
-        timeline.sales.len(),
-        shown.len() * 9 + 8,
-    )
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

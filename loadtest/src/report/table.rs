@@ -2,6 +2,8 @@
 
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
+use service_kit::table_of_numbers;
+use textwrap::{Options, WordSplitter};
 use ticketing_types::Strategy;
 
 use super::ExperimentReport;
@@ -10,18 +12,18 @@ use crate::experiment::Experiment;
 /// The width of the terminal.
 const WIDTH: usize = 100;
 
-/// A column of counts: its head, its width, and its number in a round.
-type Count = (&'static str, usize, fn(&RoundReport) -> i64);
+/// A column of counts: its head, and its number in a round.
+type Count = (&'static str, fn(&RoundReport) -> i64);
 
 const COUNTS: [Count; 6] = [
-    ("sold", 9, |round| round.sold),
-    ("oversold", 9, |round| round.oversold),
-    ("charged twice", 14, |round| {
+    ("sold", |round| round.sold),
+    ("oversold", |round| round.oversold),
+    ("charged twice", |round| {
         round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged)
     }),
-    ("\"sold out\"", 11, |round| round.sold_out),
-    ("503", 8, |round| round.unavailable),
-    ("unserved", 9, |round| round.unserved),
+    ("\"sold out\"", |round| round.sold_out),
+    ("503", |round| round.unavailable),
+    ("unserved", |round| round.unserved),
 ];
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
@@ -44,20 +46,17 @@ pub fn table(strategies: &[StrategyReport]) -> String {
 }
 
 fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
-    let heads = COUNTS.map(|(head, width, _)| format!(" {head:>width$}")).concat();
-    let mut text = format!("{:<19}  {setting:<13}{heads}\n{}\n", "verdict", "─".repeat(WIDTH));
-    let mut reasons = String::new();
+    let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head));
+    let (mut table, mut reasons) = (table_of_numbers(heads, 2), String::new());
     for (name, report) in sides {
-        let start = format!("{:<19}  {name:<13}", report.verdict.name());
-        if report.verdict == StrategyVerdict::Skipped {
-            text += &wrap(&format!("{start}  {}", report.reason), 36);
-            continue;
+        let mut row = vec![report.verdict.to_string(), name.to_string()];
+        if report.verdict != StrategyVerdict::Skipped {
+            row.extend(COUNTS.map(|(_, of)| range(&report.rounds, of)));
         }
-        let cells = COUNTS.map(|(_, width, of)| format!(" {:>width$}", range(&report.rounds, of)));
-        text += &format!("{start}{}\n", cells.concat());
+        table.add_row(row);
         reasons += &wrap(&format!("{name}: {}", report.reason), 2);
     }
-    format!("{text}\n{reasons}")
+    format!("\n{}\n\n{reasons}", table.trim_fmt())
 }
 
 fn range(rounds: &[RoundReport], of: fn(&RoundReport) -> i64) -> String {
@@ -69,12 +68,9 @@ fn range(rounds: &[RoundReport], of: fn(&RoundReport) -> i64) -> String {
 }
 
 fn speeds(strategies: &[StrategyReport]) -> String {
-    let line = |[strategy, served, grants, wait, hold, release]: [&str; 6]| {
-        format!("{strategy:<13} {served:>16} {grants:>36} {wait:>9} {hold:>9} {release:>12}\n")
-    };
     let grants = "inventory's lock: grants per sale";
-    let mut text = line(["strategy", "buyers served/s", grants, "wait, ms", "hold, ms", "release, ms"]);
-    text += &format!("{}\n", "─".repeat(WIDTH));
+    let mut table =
+        table_of_numbers(["strategy", "buyers served/s", grants, "wait, ms", "hold, ms", "release, ms"], 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
         let price = |of: fn(&LockPrice) -> f64| match report.medians.lock_price.as_ref().map(of) {
             Some(ms) if ms >= 100.0 => format!("{ms:.0}"),
@@ -84,7 +80,7 @@ fn speeds(strategies: &[StrategyReport]) -> String {
         let grants = report.rounds.iter().filter_map(|round| round.grants_per_sale.get("inventory"));
         let grants: Vec<f64> = grants.copied().collect();
         let grants = if grants.is_empty() { "–".to_owned() } else { format!("{:.2}", median(grants)) };
-        text += &line([
+        table.add_row([
             report.name.name(),
             &format!("{:.0}", report.medians.purchases_per_s),
             &grants,
@@ -93,7 +89,7 @@ fn speeds(strategies: &[StrategyReport]) -> String {
             &price(|price| price.releasing),
         ]);
     }
-    text
+    table.trim_fmt() + "\n"
 }
 
 /// Compares the buyers per second of `raft` with those of the other strategies that keep their promises.
@@ -112,21 +108,10 @@ fn ratios(strategies: &[StrategyReport]) -> String {
 
 /// Breaks a text between words, and indents all lines except the first.
 pub fn wrap(text: &str, indent: usize) -> String {
-    let mut wrapped = String::new();
-    let mut column = 0;
-    for word in text.split(' ') {
-        let width = word.chars().count();
-        if column > indent && column + 1 + width > WIDTH {
-            wrapped += &format!("\n{}", " ".repeat(indent));
-            column = indent;
-        } else if column > 0 {
-            wrapped.push(' ');
-            column += 1;
-        }
-        wrapped += word;
-        column += width;
-    }
-    wrapped + "\n"
+    let indent = " ".repeat(indent);
+    // Flags and URLs stay whole, so that they can be copied.
+    let options = Options::new(WIDTH).break_words(false).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(text, options.subsequent_indent(&indent)) + "\n"
 }
 
 #[cfg(test)]
@@ -152,9 +137,10 @@ mod tests {
             [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
-        assert!(table.contains("\nrace not reproduced  raft-unfenced         0 "), "{table}");
+        assert!(table.contains("\nrace not reproduced  raft-unfenced     0 "), "{table}");
         assert!(table.contains(" 1234      12.3          0.8\n"), "{table}");
-        assert!(table.contains("\nskipped              raft           this shop has no Redis"), "{table}");
+        assert!(table.contains("\nskipped              raft\n"), "{table}");
+        assert!(table.contains("\nraft: this shop has no Redis"), "{table}");
     }
 
     #[test]

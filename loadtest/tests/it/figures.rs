@@ -21,7 +21,11 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     for (at, (differs, damage)) in expected.into_iter().enumerate() {
         let experiment = &report["experiments"][at];
         assert_eq!(experiment["differs"], differs);
-        assert!([&text, &page].iter().all(|shown| shown.contains(&format!("What differs: {differs}."))));
+        assert!(
+            [&text, &page.replace("&#39;", "'")]
+                .iter()
+                .all(|shown| shown.contains(&format!("What differs: {differs}.")))
+        );
         let [open, guarded] = [0, 1].map(|side| &experiment["sides"][side]["rounds"][0]);
         assert!(open[damage].as_i64().unwrap() > 0, "{differs}");
         assert_eq!(open["verdict"], "race reproduced", "{differs}");

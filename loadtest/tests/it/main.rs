@@ -46,6 +46,12 @@ async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
     loadtest(&words, out.path()).await
 }
 
+/// Whether a row of a table begins with these words.
+fn has_row(text: &str, words: &str) -> bool {
+    let words: Vec<_> = words.split(' ').collect();
+    text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(&words))
+}
+
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
     let out = tempfile::tempdir().unwrap();
@@ -53,8 +59,8 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     // The shop could not start if it used this variable.
     let (status, text) = run(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(0));
-    assert!(text.contains("\nrace reproduced      none "), "a shop without a guard oversells");
-    assert!(text.contains("\npass                 raft                 10         0 "), "{text}");
+    assert!(has_row(&text, "race reproduced none"), "a shop without a guard oversells");
+    assert!(has_row(&text, "pass raft 10 0"), "{text}");
     let report = report(out.path());
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
     for (at, collides) in [true, false, false].into_iter().enumerate() {
@@ -77,7 +83,7 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     assert_eq!(status, Some(0));
     let (metrics, audit) = text.split_once("\nverdict  ").expect("the audit comes after the metrics");
     assert!(metrics.contains("POST /v1/purchases"), "{metrics}");
-    assert!(audit.contains("\npass                 raft "), "{audit}");
+    assert!(has_row(audit, "pass raft"), "{audit}");
     assert!(out.path().join("sale.html").exists());
 }
 
@@ -85,7 +91,7 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
 async fn a_broken_promise_gives_status_1() {
     let (status, text) = compare_toy(Some(Defect::SellsForever)).await;
     assert_eq!(status, Some(1));
-    assert!(text.contains("\nfail                 raft                 20        15 "), "{text}");
+    assert!(has_row(&text, "fail raft 20 15"), "{text}");
 }
 
 #[tokio::test]
@@ -99,7 +105,7 @@ async fn missing_answers_give_status_2() {
 async fn nothing_to_run_gives_status_3() {
     let (status, text) = compare_toy(Some(Defect::HasNoSuchStrategy)).await;
     assert_eq!(status, Some(3));
-    assert!(text.contains("\nskipped              raft           strategy-unavailable"), "{text}");
+    assert!(has_row(&text, "skipped raft") && text.contains("\nraft: strategy-unavailable"), "{text}");
     let (status, text) = loadtest("compare --strategies mutex", Path::new("/")).await;
     assert_eq!(status, Some(3));
     assert!(text.contains("known names are none, process"), "{text}");

@@ -37,12 +37,6 @@ pub(crate) struct Sample {
     pub(crate) p99_ms: f64,
 }
 
-impl fmt::Display for Sample {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>7.0} {:>7.2} {:>7.2}", self.cycles_per_s, self.p50_ms, self.p99_ms)
-    }
-}
-
 enum Client {
     LockNode(LockClient),
     Etcd(EtcdClient),

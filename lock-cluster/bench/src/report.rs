@@ -1,25 +1,21 @@
 //! The results as text: medians over the rounds, and ratios that are calculated within each round.
 
-use std::fmt::Write as _;
-
 use crate::cluster::Kind;
 use crate::load::{Point, Sample};
 
 /// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each round.
 pub(crate) fn table(points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
-    let mut table = "                        lock-node                 etcd\n".to_owned();
-    table += "                        cycles/s  p50 ms  p99 ms  cycles/s  p50 ms  p99 ms  ratio (lowest to highest)";
+    let (p50, p99) = ("\np50 ms", "\np99 ms");
+    let header =
+        ["", "lock-node\ncycles/s", p50, p99, "etcd\ncycles/s", p50, p99, "\nratio (lowest to highest)"];
+    let mut table = service_kit::table_of_numbers(header, 1);
     for (point, clusters) in points.iter().zip(samples) {
-        // Writing to a String cannot fail.
-        let _ = write!(table, "\n{point} ");
+        let mut row = vec![point.to_string()];
         for rounds in clusters {
             let of = |figure: fn(&Sample) -> f64| median(rounds.iter().map(figure).collect());
-            let sample = Sample {
-                cycles_per_s: of(|sample| sample.cycles_per_s),
-                p50_ms: of(|sample| sample.p50_ms),
-                p99_ms: of(|sample| sample.p99_ms),
-            };
-            let _ = write!(table, "  {sample}");
+            row.push(format!("{:.0}", of(|sample| sample.cycles_per_s)));
+            row.push(format!("{:.2}", of(|sample| sample.p50_ms)));
+            row.push(format!("{:.2}", of(|sample| sample.p99_ms)));
         }
         if let [lock_node, etcd] = &clusters[..] {
             let ratios =
@@ -27,10 +23,11 @@ pub(crate) fn table(points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
             let mut ratios: Vec<f64> = ratios.collect();
             ratios.sort_by(f64::total_cmp);
             let (lowest, highest) = (ratios[0], ratios[ratios.len() - 1]);
-            let _ = write!(table, "  {:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios));
+            row.push(format!("{:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios)));
         }
+        table.add_row(row);
     }
-    table
+    table.trim_fmt()
 }
 
 /// One line about the times between the death of a leader and the next granted lock.

@@ -1,43 +1,24 @@
-//! Tables of text.
+//! Tables whose cells are safe to print.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
-pub(crate) struct Table {
-    rows: Vec<Vec<String>>,
-}
+pub(crate) struct Table(comfy_table::Table);
 
 impl Table {
     /// The titles are the words of `header`.
     pub(crate) fn new(header: &str) -> Self {
-        Self { rows: vec![header.split_whitespace().map(str::to_uppercase).collect()] }
+        Self(service_kit::table(header.split_whitespace().map(str::to_uppercase)))
     }
 
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         // A name may contain line breaks or escape sequences, which must not reach the terminal.
-        self.rows.push(cells.into_iter().map(|cell| printable(&cell)).collect());
+        self.0.add_row(cells.into_iter().map(|cell| printable(&cell)));
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let columns = self.rows[0].len();
-        let width = |column: usize| {
-            self.rows
-                .iter()
-                .filter_map(|row| row.get(column))
-                .map(|cell| cell.chars().count())
-                .max()
-                .unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..columns).map(width).collect();
-        for row in &self.rows {
-            let mut line = String::new();
-            for (cell, width) in row.iter().zip(&widths) {
-                write!(line, "{cell:<width$}  ")?;
-            }
-            writeln!(f, "{}", line.trim_end())?;
-        }
-        Ok(())
+        writeln!(f, "{}", self.0.trim_fmt())
     }
 }
 
