@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use crate::{
-    errors::{commit_error, is_outcome_unknown, is_retryable},
+    errors::{commit_error, is_outcome_unknown, is_retryable, timed_out},
     pool::WAIT_MAX,
 };
 
@@ -57,7 +57,8 @@ impl<T: Send + Sync + 'static, R: Send + 'static> Batch<T, R> {
     pub async fn write(&self, row: T) -> sqlx::Result<R> {
         let (caller, result) = oneshot::channel();
         let sent = timeout(WAIT_MAX, self.queue.send((row, caller))).await;
-        sent.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
+        sent.map_err(|_| timed_out("too many rows wait to be written"))?
+            .map_err(|_| sqlx::Error::WorkerCrashed)?;
         // A task that is gone, because its runtime ends, does not say what it has committed.
         result.await.unwrap_or_else(|_| Err(commit_error(sqlx::Error::WorkerCrashed)))
     }

@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use serde_json::value::{RawValue, to_raw_value};
 use sqlx::{AssertSqlSafe, types::Json};
 
-use crate::{Engine, Tx, tx, with_tx};
+use crate::{Db, Engine, Tx, tx, with_tx};
 
 /// A statement that changes one row or none, and what is inserted together with that change.
 ///
@@ -19,7 +19,7 @@ use crate::{Engine, Tx, tx, with_tx};
 ///     .then_insert([NewRow::of("ticket").set("event_id", "gala")]);
 /// ```
 #[derive(Debug)]
-#[must_use = "nothing is written until `.run()`"]
+#[must_use = "nothing is written until `.commit()` or `.run()`"]
 pub struct ConditionalWrite {
     statement: &'static str,
     parameters: Vec<(&'static str, Value)>,
@@ -60,8 +60,16 @@ impl ConditionalWrite {
         self
     }
 
-    /// Writes all or nothing. Returns whether the statement has changed a row. For [`crate::Db::write_one`] it counts as
-    /// one statement.
+    /// Writes and commits all or nothing, in one round trip. Returns whether the statement has changed a row.
+    pub async fn commit(&self, db: &Db) -> sqlx::Result<bool> {
+        db.__write(true, |mut tx| async move {
+            let has_changed = self.run(&mut tx).await?;
+            Ok(tx.commit(has_changed))
+        })
+        .await
+    }
+
+    /// Writes as a part of a longer transaction. Returns whether the statement has changed a row.
     pub async fn run(&self, tx: &mut Tx) -> sqlx::Result<bool> {
         let (sql, values) = self.sql(match tx.__inner() {
             tx::Inner::Sqlite(_) => Engine::Sqlite,

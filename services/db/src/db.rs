@@ -2,19 +2,16 @@
 //!
 //! Connecting also migrates, under a lock. If two instances start at the same moment, one migrates and the other waits.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
-use rand::RngExt as _;
+use service_kit::Attempts;
 use service_kit::input::{with_scheme, without_password};
 use sqlx::migrate::Migrator;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::{
-    errors::{commit_error, is_retryable},
+    errors::{commit_error, is_retryable, timed_out},
     pool::{__in_time, Work},
     postgres::PostgresDb,
     sqlite::SqliteDb,
@@ -23,12 +20,8 @@ use crate::{
 
 /// How often a transaction is tried while the database is busy.
 const TRIES_MAX: u32 = 5;
-/// After this time no other try begins.
-const RETRIES_END: Duration = Duration::from_secs(10);
 /// How long the statements of a transaction may take. On SQLite all other writes wait for them.
 const WORK_MAX: Duration = Duration::from_secs(5);
-/// The longest pause after the first try; it doubles with each further one.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// The migrations of a service, in the SQL of each engine.
 ///
@@ -101,7 +94,7 @@ impl Db {
         }
     }
 
-    /// Runs `work` in a transaction, and again while the database is busy. The only way to write.
+    /// Runs `work` in a transaction, and again while the database is busy.
     ///
     /// `work` ends its transaction with [`Tx::commit`] or [`Tx::rollback`] and the value that this returns. An error
     /// rolls back. `work` may run several times, so it must not change anything but its transaction; and on SQLite
@@ -116,13 +109,13 @@ impl Db {
         self.__write(false, work).await
     }
 
-    /// [`Db::write`] for a `work` that is one statement, which needs no `begin` and no `commit`. Other statements may follow if
-    /// it has changed nothing. On SQLite it can be several statements in one text.
+    /// The same as [`Db::write`]. A single statement is faster with [`crate::with_writer!`] or
+    /// [`crate::ConditionalWrite::commit`], which have nothing to roll back.
     pub async fn write_one<T, F>(&self, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
-        self.__write(true, work).await
+        self.write(work).await
     }
 
     /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks, reads, decides and
@@ -144,35 +137,37 @@ impl Db {
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
-        let begun = Instant::now();
-        let mut tries = 1;
+        let mut attempts = Attempts::few(TRIES_MAX);
         loop {
             let result = match self.begin_tx(is_single).await {
-                Ok(tx) => {
-                    let worked = match (is_single, self.engine()) {
-                        // PostgreSQL commits with the statement: without an answer, the outcome is unknown.
-                        (true, Engine::Postgres) => __in_time(work(tx)).await.map_err(commit_error),
-                        (true, Engine::Sqlite) => work(tx).await,
-                        (false, _) => {
-                            timeout(WORK_MAX, work(tx)).await.unwrap_or(Err(sqlx::Error::PoolTimedOut))
-                        }
-                    };
-                    match worked {
-                        Ok(ended) => ended.finish().await,
-                        Err(error) => Err(error),
-                    }
-                }
+                Ok(tx) => self.complete(is_single, work(tx)).await,
                 Err(error) => Err(error),
             };
-            match result {
-                Err(error) if is_retryable(&error) && tries < TRIES_MAX && begun.elapsed() < RETRIES_END => {
-                    let pause = rand::rng().random_range(Duration::ZERO..=PAUSE_MAX * 2_u32.pow(tries - 1));
-                    sleep(pause).await;
-                    tries += 1;
-                }
+            let error = match result {
+                Err(error) if is_retryable(&error) => error,
                 result => return result,
+            };
+            if !attempts.again().await {
+                return Err(error);
             }
         }
+    }
+
+    /// Waits for the statements of one try, and ends its transaction.
+    async fn complete<T>(
+        &self,
+        is_single: bool,
+        work: impl Future<Output = sqlx::Result<Ended<T>>>,
+    ) -> sqlx::Result<T> {
+        let ended = match (is_single, self.engine()) {
+            // PostgreSQL commits with the statement: without an answer, the outcome is unknown.
+            (true, Engine::Postgres) => __in_time(work).await.map_err(commit_error)?,
+            (true, Engine::Sqlite) => work.await?,
+            (false, _) => {
+                timeout(WORK_MAX, work).await.map_err(|_| timed_out("the transaction took too long"))??
+            }
+        };
+        ended.finish().await
     }
 
     async fn begin_tx(&self, is_single: bool) -> sqlx::Result<Tx> {

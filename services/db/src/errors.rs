@@ -71,6 +71,11 @@ impl std::error::Error for CommitUnknown {
     }
 }
 
+/// The error of a wait that has reached its limit. Only the wait for a connection ends with `PoolTimedOut`.
+pub(crate) fn timed_out(what: &str) -> sqlx::Error {
+    io::Error::new(io::ErrorKind::TimedOut, what).into()
+}
+
 /// Marks an error of a commit, unless the database itself says that nothing was committed.
 pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
     let code = error.as_database_error().and_then(|error| error.code());

@@ -16,7 +16,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::errors::commit_error;
+use crate::errors::{commit_error, timed_out};
 
 /// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -168,5 +168,5 @@ impl<C: Runs> Drop for Work<C> {
 
 /// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no error ever comes.
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
-    timeout(WAIT_MAX, work).await.unwrap_or(Err(sqlx::Error::PoolTimedOut))
+    timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not answer in time"))?
 }

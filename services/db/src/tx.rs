@@ -99,7 +99,7 @@ impl<'c> Executor<'c> for &'c mut SqliteTx {
     {
         let writer = match self {
             SqliteTx::Own { has_failed: true, .. } => {
-                return stream::once(future::ready(Err(sqlx::Error::PoolClosed))).boxed();
+                return stream::once(future::ready(Err(unsupported("continue after an error")))).boxed();
             }
             SqliteTx::Own { work, has_failed } => {
                 let results = work.connection().fetch_many(query);
@@ -132,7 +132,7 @@ impl<'c> Executor<'c> for &'c mut SqliteTx {
     where
         'c: 'e,
     {
-        Box::pin(future::ready(Err(sqlx::Error::PoolClosed)))
+        Box::pin(future::ready(Err(unsupported("prepare a statement without running it"))))
     }
 
     /// Not used: no query is checked at compile time.
@@ -140,6 +140,11 @@ impl<'c> Executor<'c> for &'c mut SqliteTx {
     where
         'c: 'e,
     {
-        Box::pin(future::ready(Err(sqlx::Error::PoolClosed)))
+        Box::pin(future::ready(Err(unsupported("describe a statement"))))
     }
+}
+
+/// A mistake of the caller, which no retry corrects.
+fn unsupported(what: &str) -> sqlx::Error {
+    sqlx::Error::InvalidArgument(format!("a transaction on SQLite cannot {what}"))
 }

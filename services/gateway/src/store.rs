@@ -53,6 +53,8 @@ pub(crate) struct Written {
 pub(crate) enum LedgerError {
     #[error(transparent)]
     Refused(#[from] Refusal),
+    #[error("other calls changed this reference {TRIES_MAX} times in a row; nothing was done")]
+    Contended,
     #[error(transparent)]
     Database(#[from] sqlx::Error),
 }
@@ -93,7 +95,7 @@ impl Ledger {
                 false => lines = self.lines_for(call).await?,
             }
         }
-        Err(sqlx::Error::PoolTimedOut.into())
+        Err(LedgerError::Contended)
     }
 
     /// The lines of the call's reference, and the line with its key.

@@ -60,14 +60,11 @@ pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRo
         WriteRule::Plain => CLAIM_UNCHECKED,
         WriteRule::Conditional | WriteRule::CompareVersion => CLAIM_IF_FREE,
     };
-    let write = &ConditionalWrite::new(statement)
+    ConditionalWrite::new(statement)
         .bind("name", name)
         .bind("owner", owner)
         .bind("token", rule.fencing_token())
-        .then_insert([row]);
-    db.write_one(|mut tx| async move {
-        let is_claimed = write.run(&mut tx).await?;
-        Ok(tx.commit(is_claimed))
-    })
-    .await
+        .then_insert([row])
+        .commit(db)
+        .await
 }

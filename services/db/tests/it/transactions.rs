@@ -37,6 +37,28 @@ testkit::for_each_engine! {
         db.close().await;
     }
 
+    async fn a_rollback_also_undoes_a_single_statement(database: testkit::TestDb) {
+        let (db, ann) = (connect(database.url()).await, New::of("ann", 1));
+        ann.insert(&db).await.unwrap();
+        let undone = db.write_one(|mut tx| async move {
+            set_balance(&mut tx, ann.id, 7).await?;
+            Ok(tx.rollback(()))
+        });
+        undone.await.unwrap();
+        assert_eq!(balance(&db, ann.id).await, 0);
+    }
+
+    async fn a_statement_after_an_error_is_a_mistake_and_not_a_busy_database(database: testkit::TestDb) {
+        let db = connect(database.url()).await;
+        let continued = db.write(|mut tx| async move {
+            with_tx!(tx, c => sqlx::query("select nonsense").execute(c).await.map(drop)).unwrap_err();
+            with_tx!(tx, c => sqlx::query("select 1").execute(c).await.map(drop))?;
+            Ok(tx.commit(()))
+        });
+        let error = continued.await.unwrap_err();
+        assert!(!is_retryable(&error) && error.to_string().contains("transaction"), "{error}");
+    }
+
     async fn several_queries_share_one_transaction_by_reborrowing(database: testkit::TestDb) {
         let db = connect(database.url()).await;
         New::of("ann", 1).insert(&db).await.unwrap();

@@ -20,7 +20,10 @@ fn answered() -> Vec<Problem> {
         Refusal::FailedBeforeCharging,
     ];
     let refused = refusals.map(|refusal| LedgerError::Refused(refusal).into());
-    refused.into_iter().chain([declined(), service_db::problem(&sqlx::Error::PoolTimedOut)]).collect()
+    refused
+        .into_iter()
+        .chain([declined(), LedgerError::Contended.into(), service_db::problem(&sqlx::Error::PoolTimedOut)])
+        .collect()
 }
 
 #[test]

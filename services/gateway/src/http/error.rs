@@ -15,6 +15,7 @@ impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         match error {
             LedgerError::Refused(refusal) => refused(&refusal),
+            LedgerError::Contended => Problem::busy("database-busy", RETRY_AFTER).detail(error.to_string()),
             LedgerError::Database(error) => service_db::problem(&error),
         }
     }

@@ -6,8 +6,9 @@
 //! Every write adds one to the row's `version`. So the strategies that promise to be right are right together, on one event
 //! (decision 0013).
 
+use futures::TryFutureExt as _;
 use guard::WriteRule;
-use service_db::{ConditionalWrite, NewRow, Tx, in_time, with_reader, with_tx, with_writer};
+use service_db::{ConditionalWrite, Ended, NewRow, Tx, in_time, with_reader, with_tx, with_writer};
 use ticketing_types::inventory::HoldView;
 use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
 
@@ -102,29 +103,43 @@ impl Store {
         cart: &[CartEvent<'_>],
         locked: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
+        // Returns the event whose write was refused, if there is one.
         let write = |mut tx: Tx| async move {
             // The hold is inserted together with the first event.
             let mut rows = rows_of_hold(rule, request, hold);
             for event in cart {
                 let write = take_seats(rule, event).then_insert(rows.drain(..));
-                let refusal = match write.run(&mut tx).await {
-                    Ok(true) if self.exceeds_limit(rule, request, event, &mut tx).await? => HoldWrite::Lost,
-                    Ok(true) => continue,
-                    Ok(false) => why_refused(rule, event.id, &mut tx).await?,
-                    // Two requests used one id at the same moment.
-                    Err(sqlx::Error::Database(error)) if error.is_unique_violation() => HoldWrite::HoldExists,
-                    Err(error) => return Err(error),
-                };
-                return Ok(tx.rollback(refusal));
+                if !write.run(&mut tx).await? || self.exceeds_limit(rule, request, event, &mut tx).await? {
+                    return Ok(tx.rollback(Some(event.id)));
+                }
             }
-            Ok(tx.commit(HoldWrite::Written))
+            Ok(tx.commit(None))
         };
-        match (locked, cart) {
-            (Some(tx), _) => in_time(write(tx)).await?.finish().await,
+        let refused = match (locked, cart) {
+            (Some(tx), _) => in_time(write(tx)).and_then(Ended::finish).await,
             // One statement, and nothing after it that could need a rollback.
-            (None, [event]) if limit_to_check(rule, event).is_none() => self.db.write_one(write).await,
+            (None, [event]) if limit_to_check(rule, event).is_none() => {
+                let write = take_seats(rule, event).then_insert(rows_of_hold(rule, request, hold));
+                write.commit(&self.db).await.map(|is_written| (!is_written).then_some(event.id))
+            }
             _ => self.db.write(write).await,
+        };
+        match refused {
+            Ok(None) => Ok(HoldWrite::Written),
+            Ok(Some(event_id)) => self.why_refused(rule, event_id).await,
+            // Two requests used one id at the same moment.
+            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::HoldExists),
+            Err(error) => Err(error),
         }
+    }
+
+    /// Finds out whether the token has refused a write, or the version.
+    async fn why_refused(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
+        const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
+        let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::Lost) };
+        let newest: i64 =
+            with_reader!(self.db, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
+        Ok(if newest > token { HoldWrite::Stale(event_id.clone()) } else { HoldWrite::Lost })
     }
 
     /// Counts the buyer's seats again after the write. The event's row is locked now, so no further hold can come.
@@ -199,12 +214,4 @@ fn rows_of_hold(rule: WriteRule, request: &HoldRequest, hold: &HoldView) -> Vec<
 /// the read.
 fn limit_to_check(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
     event.stock.max_per_buyer.filter(|_| rule == WriteRule::Conditional)
-}
-
-/// Finds out whether the token has refused a write, or the version.
-async fn why_refused(rule: WriteRule, event_id: &EventId, tx: &mut Tx) -> sqlx::Result<HoldWrite> {
-    const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
-    let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::Lost) };
-    let newest: i64 = with_tx!(tx, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
-    Ok(if newest > token { HoldWrite::Stale(event_id.clone()) } else { HoldWrite::Lost })
 }
