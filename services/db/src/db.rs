@@ -5,6 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, bail};
+use futures::future::BoxFuture;
 use service_kit::Attempts;
 use service_kit::input::{with_scheme, without_password};
 use sqlx::migrate::Migrator;
@@ -63,17 +64,8 @@ impl Db {
     /// `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
-        let inner = match engine_of(url)? {
-            Engine::Sqlite => Inner::Sqlite(Arc::new(
-                SqliteDb::open(url, migrations.sqlite).await.with_context(|| format!("cannot open {url}"))?,
-            )),
-            Engine::Postgres => Inner::Postgres(Arc::new(
-                PostgresDb::open(url, migrations.postgres)
-                    .await
-                    .with_context(|| format!("cannot open {}", without_password(url)))?,
-            )),
-        };
-        Ok(Self { inner })
+        let opened = open(engine_of(url)?, url, migrations).await;
+        Ok(Self { inner: opened.with_context(|| format!("cannot open {}", without_password(url)))? })
     }
 
     /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a program with several
@@ -200,6 +192,16 @@ impl Db {
     pub fn __inner(&self) -> &Inner {
         &self.inner
     }
+}
+
+/// Boxed, so that it is compiled once. The body of an `async fn` is compiled in each crate that awaits it.
+fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyhow::Result<Inner>> {
+    Box::pin(async move {
+        Ok(match engine {
+            Engine::Sqlite => Inner::Sqlite(Arc::new(SqliteDb::open(url, migrations.sqlite).await?)),
+            Engine::Postgres => Inner::Postgres(Arc::new(PostgresDb::open(url, migrations.postgres).await?)),
+        })
+    })
 }
 
 fn engine_of(url: &str) -> anyhow::Result<Engine> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use futures::future::BoxFuture;
 use lock_client::ClientConfig;
 use service_db::Db;
 use service_kit::Metrics;
@@ -103,10 +104,21 @@ impl Guards {
         names: &[String],
         wait: Duration,
     ) -> Result<Entry, GuardError> {
-        let waiting = tracing::debug_span!("lock", lock.name = ?names);
-        let entry = self.wait_for(strategy, names, wait).instrument(waiting).await?;
+        let entry = self.wait_in_span(strategy, names, wait).await?;
         Span::current().record("lock.name", names.join(",")).record("fencing_token", entry.fencing_token());
         Ok(entry)
+    }
+
+    /// Boxed, so that the strategies are compiled once, and not in each service.
+    fn wait_in_span<'a>(
+        &'a self,
+        strategy: Strategy,
+        names: &'a [String],
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Entry, GuardError>> {
+        Box::pin(
+            self.wait_for(strategy, names, wait).instrument(tracing::debug_span!("lock", lock.name = ?names)),
+        )
     }
 
     /// [`Guards::enter`] for the sections of checkout and billing.
