@@ -26,6 +26,7 @@ async fn a_program_that_ends_early_fails_the_test_at_once() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_paused_program_continues() {
     let mut program = shell("trap 'exit 7' TERM; echo ready go; while :; do sleep 0.05; done");
     program.ready(WITHIN).await;
@@ -40,6 +41,7 @@ async fn a_paused_program_continues() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_dropped_program_is_killed() {
     let program = shell("exec sleep 600");
     let proc = format!("/proc/{}/stat", program.pid().unwrap());

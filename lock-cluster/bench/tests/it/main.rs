@@ -67,6 +67,7 @@ async fn a_missing_lock_node_is_reported_with_the_command_that_builds_it() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
     let _machine = MACHINE.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use crate::{SOON, Shell, held, is_alive, lockctl};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     let shell = Shell::start().await;
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -60,6 +61,7 @@ async fn forward(url: &str) -> (String, JoinSet<()>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lock() {
     let shell = Shell::start().await;
     let (url, link) = forward(shell.node.client_url()).await;

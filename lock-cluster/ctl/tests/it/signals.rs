@@ -42,6 +42,7 @@ async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_signal_that_was_ignored_before_is_ignored_by_lockctl_and_by_the_command() {
     let shell = Shell::start().await;
     for signal in ["HUP", "INT", "QUIT"] {

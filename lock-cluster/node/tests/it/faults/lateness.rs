@@ -176,6 +176,7 @@ async fn term(cluster: &Cluster) -> u64 {
 
 /// Checks that the gauge notices a machine with too many busy threads.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_thread_that_has_to_wait_for_a_processor_is_noticed() {
     let before = waited_by(std::process::id());
     if before.is_empty() {

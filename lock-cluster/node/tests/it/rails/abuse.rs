@@ -77,6 +77,7 @@ async fn strangers_are_disconnected_from_the_peer_port() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn ten_thousand_silent_connections_keep_no_member_out() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
@@ -97,6 +98,7 @@ async fn ten_thousand_silent_connections_keep_no_member_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn ten_thousand_idle_connections_make_room_for_requests() {
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(FEW_FILES);

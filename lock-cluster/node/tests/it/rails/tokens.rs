@@ -8,6 +8,7 @@ use super::{ADMIN_TOKEN, CLIENT_TOKEN, Fleet, PEER_SECRET, SOON};
 use crate::api::Api;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_shown() {
     let mut fleet = Fleet::of(1);
     fleet.set("LOCK_NODE_CLIENT_TOKEN", CLIENT_TOKEN);
