@@ -39,6 +39,11 @@ pub enum Command {
     /// Measure sales per second, "sold out" answers per second, a single purchase, a burst, and memory
     #[command(after_help = THROUGHPUT_HELP)]
     Throughput(ThroughputArgs),
+    /// Print the script that completes commands and flags in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
 }
 
 /// The shop that is measured.

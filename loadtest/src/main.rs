@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use loadtest::cli::{Args, Command};
 use service_kit::{args, limits, shutdown, telemetry};
 
@@ -33,6 +33,10 @@ fn main() -> ExitCode {
                 Command::Compare(args) => loadtest::compare::run(&args).await,
                 Command::Sale(args) => loadtest::sale::run(*args).await,
                 Command::Throughput(args) => loadtest::throughput::run(&args).await,
+                Command::Completions { shell } => {
+                    clap_complete::generate(shell, &mut Args::command(), "loadtest", &mut std::io::stdout());
+                    Ok(0)
+                }
             }
         };
         // Dropping the measurement stops the shop that it started.

@@ -11,7 +11,7 @@ use service_kit::{Secret, input};
 
 /// Use and administer the lock cluster from a shell.
 #[derive(Debug, Parser)]
-#[command(version, about, after_help = EXIT_CODES)]
+#[command(version, after_help = EXIT_CODES)]
 pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
@@ -100,6 +100,11 @@ pub(crate) enum Command {
     Watch {
         #[arg(allow_hyphen_values = true)]
         _ignored: Vec<String>,
+    },
+    /// Print the script that completes commands and flags in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
     },
 }
 

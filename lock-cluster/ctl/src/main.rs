@@ -40,7 +40,7 @@ mod table;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 use lock_client::{ClusterClient, LockError};
 
 use args::{Args, Command};
@@ -78,6 +78,10 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Watch { .. } => {
             eprintln!("lockctl: `watch` was removed: run `watch lockctl list` (see docs/upgrading.md)");
             Ok(ExitCode::from(2))
+        }
+        Command::Completions { shell } => {
+            clap_complete::generate(shell, &mut Args::command(), "lockctl", &mut std::io::stdout());
+            Ok(ExitCode::SUCCESS)
         }
         Command::Status => show::status(&cluster, json).await,
         Command::Backup { file } => backup::backup(&cluster, &file, json).await,

@@ -11,14 +11,14 @@
 //!
 //! Prints `ready http://…` when it answers clients. `/readyz` says whether there is a leader, too.
 
-use clap::Parser;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
 use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 
 /// A member of the lock cluster: named locks with fencing tokens, replicated by Raft.
 #[derive(Debug, Parser)]
-#[command(version, about, after_help = JOINING)]
+#[command(version, after_help = JOINING)]
 struct Args {
     #[command(flatten)]
     node: NodeArgs,
@@ -33,6 +33,16 @@ struct Args {
     worker_threads: u16,
 }
 
+// Not a field of `Args`, because it needs none of the flags that a node requires.
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Print the script that completes commands and flags in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+}
+
 const JOINING: &str = "\
 To add a member to a cluster: start the node with an empty directory, an id that no member has, --member for itself and \
 for the others, and without --bootstrap; then run\n\n    \
@@ -40,7 +50,13 @@ lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
 To replace a member whose disk is lost: add another one in the same way, then run\n\n    lockctl members remove OLD_ID";
 
 fn main() -> anyhow::Result<()> {
-    let args = Args::parse();
+    let mut command = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
+    let matches = command.get_matches_mut();
+    if let Ok(Command::Completions { shell }) = Command::from_arg_matches(&matches) {
+        clap_complete::generate(shell, &mut command, "lock-node", &mut std::io::stdout());
+        return Ok(());
+    }
+    let args = Args::from_arg_matches(&matches)?;
     limits::raise_nofile();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(args.worker_threads.into())
@@ -71,8 +87,6 @@ async fn run(args: Args) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]
