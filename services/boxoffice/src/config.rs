@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use service_kit::args::ms;
-use service_kit::{Hosts, LockArgs, PresenterArgs};
+use service_kit::{Hosts, LockArgs, PresenterArgs, Secret};
 
 /// Settings of the front door.
 #[derive(Debug, Clone, clap::Args)]
@@ -59,6 +59,10 @@ pub struct Config {
     /// The presenter's token. Without it the front door only listens on the loopback.
     #[command(flatten)]
     pub presenter: PresenterArgs,
+
+    /// The code of the presenter's link, `/#code=…`. The page exchanges it once for the token.
+    #[arg(skip)]
+    pub link_code: Option<Secret>,
 
     /// How often the front door checks whether the instances are ready, in milliseconds
     #[arg(long = "probe-every-ms", env = "PROBE_EVERY_MS", default_value = "500", value_parser = ms(50..=60_000))]

@@ -14,6 +14,7 @@
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
 //! | `/v1/stream` | server-sent events for the page |
+//! | `/v1/sign-in` | exchanges the code of the presenter's link for the token |
 //! | `/docs`, `/openapi/{service}.json` | the API of the front door, and of the services |
 //! | `/problems/{name}` | explains an error |
 
@@ -73,7 +74,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
 }
 
 /// Returns the address at which this process reaches itself: nothing can connect to 0.0.0.0.
-fn reachable(mut addr: SocketAddr) -> SocketAddr {
+pub fn reachable(mut addr: SocketAddr) -> SocketAddr {
     if addr.ip().is_unspecified() {
         addr.set_ip(match addr.ip() {
             IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),

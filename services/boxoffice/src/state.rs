@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::response::sse::Event;
 use lock_api::Lock;
@@ -11,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::domain::lab::LabView;
+use crate::domain::link::Link;
 use crate::domain::sales::Sales;
 use crate::domain::topology::Topology;
 use crate::upstream::Upstream;
@@ -31,6 +33,8 @@ pub(crate) struct Inner {
     /// Checkout, inventory, billing and the card gateway.
     pub(crate) services: [Upstream; 4],
     pub(crate) nodes: Upstream,
+    /// The presenter's link, if the program has printed one.
+    pub(crate) link: Option<Link>,
     /// As the prober saw it last.
     pub(crate) topology: watch::Sender<Topology>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
@@ -60,6 +64,7 @@ impl AppState {
         let service = |name, urls: &[String]| Upstream::new(&http, name, urls, None, config.answer_within);
         let authorization = config.cluster.lock_token.as_ref().map(bearer::authorization).transpose()?;
         let nodes = &config.cluster.lock_urls;
+        let link = config.link_code.clone().zip(config.presenter.presenter_token.clone());
         Ok(Self(Arc::new(Inner {
             services: [
                 service("checkout", &config.checkout_urls)?,
@@ -68,6 +73,7 @@ impl AppState {
                 service("gateway", std::slice::from_ref(&config.gateway_url))?,
             ],
             nodes: Upstream::new(&http, "lock-cluster", nodes, authorization, config.answer_within)?,
+            link: link.map(|(code, token)| Link::new(code, token, Instant::now())),
             topology: watch::Sender::default(),
             locks: watch::Sender::default(),
             rounds,

@@ -1,16 +1,17 @@
 //! The command line of `last-ticket`.
 
 use std::ffi::OsString;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 
-use anyhow::Context as _;
 use clap::builder::ArgPredicate;
 use last_ticket::lab::LabArgs;
 use last_ticket::{EmbeddedMember, Suite, SuiteConfig};
 use lock_node::cli::EmbeddedNodeArgs;
-use service_kit::{Secret, TelemetryArgs};
+use service_kit::{TelemetryArgs, input};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::welcome::{self, Invitation, random_secret};
 
 /// A ticket shop that shows race conditions, and how to prevent them
 ///
@@ -56,6 +57,11 @@ pub(crate) enum Command {
     /// One service.
     #[command(flatten)]
     Service(Service),
+    /// Print the script that completes commands and flags in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
 }
 
 /// One instance of one service.
@@ -70,7 +76,19 @@ pub(crate) enum Service {
     /// Start the card gateway: stands in for a card processor
     Gateway(Box<card_gateway::Config>),
     /// Start the front door: the page, the public API, the audit and the rounds
-    Boxoffice(Box<boxoffice::Config>),
+    Boxoffice(Box<FrontDoor>),
+}
+
+/// The flags of a front door in its own process.
+#[derive(Debug, clap::Args)]
+pub(crate) struct FrontDoor {
+    #[command(flatten)]
+    config: boxoffice::Config,
+
+    /// Address at which browsers reach this front door, outside its container or proxy. With it, the front door waits until
+    /// the shop can sell, then prints the presenter's link [default: none]
+    #[arg(long, env = "PUBLIC_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
+    public_url: Option<String>,
 }
 
 /// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
@@ -95,6 +113,7 @@ impl Service {
     #[allow(clippy::print_stdout)]
     pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let stop = shutdown.clone();
+        let mut invitation = None;
         let (member, start) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, node } = *args;
@@ -115,21 +134,28 @@ impl Service {
                 (member.await?, checkout::start(config, stop))
             }
             Self::Gateway(config) => (None, card_gateway::start(*config, stop)),
-            Self::Boxoffice(mut config) => {
+            Self::Boxoffice(args) => {
+                let FrontDoor { mut config, public_url } = *args;
+                invitation = public_url.map(|url| Invitation::to(url, &mut config)).transpose()?;
                 let token = &mut config.presenter.presenter_token;
                 // Others in the network can reach this address. Without a token they could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
-                    println!("presenter's token {}", token.insert(random_token()).expose());
+                    println!("presenter's token {}", token.insert(random_secret()).expose());
                 }
-                (None, boxoffice::start(*config, stop))
+                (None, boxoffice::start(config, stop))
             }
         };
-        let served = match start.await {
-            Ok(running) => {
+        let served = match (start.await, invitation) {
+            (Ok(running), Some(invitation)) => {
+                let _printing =
+                    AbortOnDropHandle::new(tokio::spawn(invitation.print_when_ready(running.addr)));
+                running.join().await
+            }
+            (Ok(running), None) => {
                 println!("ready http://{}", running.addr);
                 running.join().await
             }
-            Err(error) => Err(error),
+            (Err(error), _) => Err(error),
         };
         if let Some(member) = member {
             member.stop().await?;
@@ -144,50 +170,17 @@ impl Service {
 /// A part cannot start, or failed.
 #[allow(clippy::print_stdout)]
 pub(crate) async fn run_all(mut config: SuiteConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
-    let mut phones = None;
-    if config.phones {
-        let address = SocketAddr::new(network_address()?, config.ports.front_door);
-        let token = config.presenter.presenter_token.get_or_insert_with(random_token);
-        phones = Some((address, token.clone()));
-    }
+    let phones = config.phones.then(|| Invitation::for_phones(&mut config)).transpose()?;
     // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
     let stop = shutdown.child_token();
     let suite = tokio::select! {
         started = Suite::start(config, stop.clone()) => started?,
         () = shutdown.cancelled() => return Ok(()),
     };
-    let door = suite.front_door();
-    println!("ready {door}\n");
-    match phones {
-        Some((address, token)) => println!(
-            "  for the presenter   http://{address}/#token={}
-  for phones          http://{address}/buy",
-            token.expose()
-        ),
-        None => println!(
-            "  page                {door}/
-  start a race        curl -s {door}/v1/rounds -H 'content-type: application/json' -d '{{\"strategy\":\"none\",\"capacity\":10,\"buyers\":100}}'
-  compare strategies  cargo run --release --bin loadtest -- compare --target {door}"
-        ),
-    }
-    println!("  API                 {door}/docs\n  stop                Ctrl-C\n");
+    welcome::print(&suite.front_door(), phones);
     stop.cancelled().await;
     println!("stopping");
     suite.stop().await
-}
-
-fn random_token() -> Secret {
-    Secret::new(uuid::Uuid::new_v4().simple().to_string()).expect("not empty")
-}
-
-/// Returns the address of this machine in its network.
-fn network_address() -> anyhow::Result<IpAddr> {
-    // Connecting a UDP socket sends nothing. It chooses the local address for packets to another network.
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).context(
-        "phones cannot reach this machine, because it has no network: join a wireless network, or leave out --phones",
-    )?;
-    Ok(socket.local_addr()?.ip())
 }
 
 #[cfg(test)]
@@ -199,14 +192,6 @@ mod tests {
     #[test]
     fn every_flag_has_an_environment_variable() {
         testkit::check_flags(Args::command());
-    }
-
-    #[test]
-    fn phones_get_an_address_in_the_network_or_the_reason_why_there_is_none() {
-        match network_address() {
-            Ok(address) => assert!(!address.is_loopback() && !address.is_unspecified(), "{address}"),
-            Err(error) => assert!(error.to_string().contains("no network"), "{error:#}"),
-        }
     }
 
     #[test]

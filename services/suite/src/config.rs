@@ -138,6 +138,10 @@ pub struct SuiteConfig {
     /// The presenter's token, which the front door then requires.
     #[command(flatten)]
     pub presenter: PresenterArgs,
+
+    /// The code of the presenter's link, `/#code=…`. The page exchanges it once for the token.
+    #[arg(skip)]
+    pub link_code: Option<Secret>,
 }
 
 impl SuiteConfig {
@@ -217,6 +221,7 @@ impl SuiteConfig {
             listen: (ip, self.ports.front_door).into(),
             hosts: self.hosts.clone(),
             presenter: self.presenter.clone(),
+            link_code: self.link_code.clone(),
             checkout_urls: urls(&self.ports.checkout),
             inventory_urls: urls(&self.ports.inventory),
             billing_urls: urls(&self.ports.billing),

@@ -18,7 +18,7 @@ pub mod config;
 mod embedded;
 pub mod lab;
 mod own_thread;
-mod ready;
+pub mod ready;
 mod secret;
 
 use std::time::Duration;

@@ -1,11 +1,12 @@
 //! The program `last-ticket`: the whole shop in one process, one of its services, or a lab of the workshop.
 
 mod cli;
+mod welcome;
 
 use std::process::ExitCode;
 use std::thread;
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use cli::Command;
 use last_ticket::lab;
 use service_kit::{limits, shutdown, telemetry, traces};
@@ -39,6 +40,9 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
     match args.command {
         Some(Command::Lab(args)) => return Ok(lab::run(args).await),
         Some(Command::Service(service)) => service.run(shutdown::on_signal()?).await?,
+        Some(Command::Completions { shell }) => {
+            clap_complete::generate(shell, &mut cli::Args::command(), "last-ticket", &mut std::io::stdout());
+        }
         None => cli::run_all(args.suite, shutdown::on_signal()?).await?,
     }
     Ok(ExitCode::SUCCESS)

@@ -8,7 +8,7 @@ use anyhow::bail;
 const EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the front door is ready. The error says what is missing.
-pub(crate) async fn wait(front_door: &str, within: Duration) -> anyhow::Result<()> {
+pub async fn wait(front_door: &str, within: Duration) -> anyhow::Result<()> {
     let http = service_kit::http_client();
     let until = Instant::now() + within;
     loop {

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod lab;
+pub(crate) mod link;
 pub(crate) mod problems;
 pub(crate) mod room;
 pub(crate) mod round;

@@ -38,6 +38,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/docs/services", Anyone),
     (Method::GET, "/docs/services/", Anyone),
     (Method::GET, "/docs/services/{*rest}", Anyone),
+    (Method::POST, "/v1/sign-in", Anyone), // checks the code of the presenter's link itself
     (Method::GET, "/problems/{name}", Anyone),
     (Method::GET, "/openapi/{document}", Anyone),
     (Method::GET, "/v1/cluster", Anyone),

@@ -9,6 +9,7 @@ mod locks;
 mod openapi;
 mod page;
 mod pass;
+mod presenter;
 mod purchases;
 mod rounds;
 mod stream;
@@ -43,12 +44,13 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(stream::stream))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
+        .routes(routes!(presenter::sign_in))
         .routes(routes!(docs::openapi_of))
         .routes(routes!(docs::problem))
         .split_for_parts();
     let document = openapi::complete(document, token.is_some());
     let router = router.with_state(state).merge(docs::pages()).merge(page::routes());
-    (router.layer(from_fn_with_state(token, pass::admit)), document)
+    (router.layer(from_fn_with_state(token, presenter::admit)), document)
 }
 
 /// Show the instances of all services and the nodes of the lock cluster, as the last check found them.

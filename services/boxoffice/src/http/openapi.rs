@@ -62,6 +62,7 @@ struct Problem {
 pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
+    components.add_security_scheme("link", bearer.clone());
     components.add_security_scheme(PRESENTER, bearer);
     components.schemas.values_mut().for_each(widen_seed);
     for (path, mut item) in std::mem::take(&mut document.paths.paths) {

@@ -1,15 +1,29 @@
 // Sends requests to the front door.
 
-// The presenter's address ends with the token. Removes it from the address bar, which the room can see.
-const [, given] = /^#token=(.+)/.exec(location.hash) ?? [];
-if (given) {
-  sessionStorage.setItem("presenter-token", given);
+let signedIn = signIn();
+// A link that is pasted into an open page does not load the page again.
+addEventListener("hashchange", () => {
+  signedIn = Promise.all([signedIn, signIn()]);
+});
+
+/** Reads the presenter's link, which ends with the token or with a code that the front door exchanges once for the token. */
+async function signIn() {
+  const [, kind, secret] = /^#(token|code)=(.+)/.exec(location.hash) ?? [];
+  if (!secret) return;
+  // The room can see the address bar.
   history.replaceState(null, "", location.pathname + location.search);
+  if (kind === "token") return sessionStorage.setItem("presenter-token", secret);
+  const answer = await fetch("/v1/sign-in", { method: "POST", headers: { authorization: `Bearer ${secret}` } })
+    .then((response) => response.json())
+    .catch(() => null);
+  if (answer?.token) sessionStorage.setItem("presenter-token", answer.token);
+  else askForToken(null, answer?.detail);
 }
 
 /** Sends a request and returns the answer. Without an answer, it returns the status 0 and does not throw. */
 export async function ask(method, path, request = {}) {
   const { body, headers } = request;
+  await signedIn;
   const token = sessionStorage.getItem("presenter-token");
   const began = performance.now();
   const took = () => performance.now() - began;

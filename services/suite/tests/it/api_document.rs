@@ -8,10 +8,15 @@ use crate::support::AllInOne;
 use crate::support::door::{Door, send};
 
 const TOKEN: &str = "what-the-presenter-knows";
+const LINK_CODE: &str = "what-the-link-ends-with";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_example_works_from_the_top_of_the_page_to_its_end() {
-    let suite = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;
+    let suite = AllInOne::with(|config| {
+        config.presenter.presenter_token = Secret::new(TOKEN);
+        config.link_code = Secret::new(LINK_CODE);
+    })
+    .await;
     let document = suite.door.get("/openapi.json").await.is(200).body;
     let operations = operations(&document);
     assert_eq!((operations[0].0, operations[3].0), ("/v1/events", "/v1/purchases"));
@@ -87,8 +92,8 @@ fn example(door: &Door, path: &str, method: &str, operation: &Value, newest_id: 
     }
     let method: Method = method.to_uppercase().parse().unwrap();
     let mut request = door.request(method, &format!("{path}?{}", query.join("&")));
-    if operation.get("security").is_some() {
-        request = request.bearer_auth(TOKEN);
+    if let Some(security) = operation.get("security") {
+        request = request.bearer_auth(if security[0].get("link").is_some() { LINK_CODE } else { TOKEN });
     }
     if let Some(body) = operation.get("requestBody") {
         request = request.json(&body["content"]["application/json"]["example"]);

@@ -19,6 +19,7 @@
 //! | [`bad_input`] | invalid requests |
 //! | [`typed_input`] | requests as people write them |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
+//! | [`presenter_link`] | the link that the front door prints |
 //! | [`api_document`] | the front door's OpenAPI document and its examples |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
@@ -45,6 +46,7 @@ mod outages;
 mod oversell;
 mod paused_holder;
 mod postgres;
+mod presenter_link;
 mod processes;
 mod public_port;
 mod releases;

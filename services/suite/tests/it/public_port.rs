@@ -38,6 +38,7 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("boxoffice", "GET /metrics", Anyone),
     ("boxoffice", "GET /problems/{name}", Anyone),
     ("boxoffice", "GET /openapi/{document}", Anyone),
+    ("boxoffice", "POST /v1/sign-in", Presenter), // with the code of the link instead of the token
     ("boxoffice", "GET /v1/audit/{event_id}", Anyone),
     ("boxoffice", "GET /v1/faults", Anyone),
     ("boxoffice", "PUT /v1/faults/{point}", Presenter),
@@ -191,6 +192,7 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
     let suite = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;

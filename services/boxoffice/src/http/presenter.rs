@@ -1,0 +1,55 @@
+//! Recognises the presenter: checks the token of a request, and gives the token to the page that opens the presenter's link.
+
+use std::time::Instant;
+
+use axum::Json;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{HeaderMap, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use serde::Serialize;
+use service_kit::{Secret, bearer};
+
+use crate::domain::route::{Caller, caller};
+use crate::state::AppState;
+
+const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat /secrets/presenter` prints the \
+    token. Otherwise it is that of PRESENTER_TOKEN or --presenter-token-file; without these, the shop printed one at its start";
+
+/// Responds 401 to a presenter's request without the token. If there is no token, everyone may do everything.
+pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
+    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let is_open = path.is_none_or(|path| caller(request.method(), path, request.headers()) == Caller::Anyone);
+    if is_open || token.is_none_or(|token| bearer::shows(request.headers(), &token)) {
+        return next.run(request).await;
+    }
+    bearer::unauthorized(&format!(
+        "this needs the presenter's token (Authorization: Bearer …). {WHERE_THE_TOKEN_IS}"
+    ))
+}
+
+#[derive(Serialize, utoipa::ToSchema)]
+struct SignedIn {
+    /// The presenter's token.
+    token: String,
+}
+
+/// Exchange the code of the presenter's link for the presenter's token.
+///
+/// The code is the text after `#code=`. It works once, within an hour after the start of the front door.
+#[utoipa::path(
+    post, path = "/v1/sign-in", tag = "page", security(("link" = [])),
+    responses(
+        (status = 200, body = SignedIn, description = "The link is now used"),
+        (status = 401, description = "`unauthorized`: the code is wrong, used or expired")
+    )
+)]
+pub(super) async fn sign_in(State(state): State<AppState>, headers: HeaderMap) -> Response {
+    let Some(token) = state.link.as_ref().and_then(|link| link.redeem(&headers, Instant::now())) else {
+        return bearer::unauthorized(&format!(
+            "this link is used, older than an hour, or from an earlier start; use the presenter's token. {WHERE_THE_TOKEN_IS}"
+        ));
+    };
+    ([(header::CACHE_CONTROL, "no-store")], Json(SignedIn { token: token.expose().to_owned() }))
+        .into_response()
+}
