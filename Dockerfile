@@ -1,11 +1,12 @@
-# The image has four programs: last-ticket (all services of the shop), lock-node, lockctl and loadtest.
+# The image has four programs: last-ticket (all services of the shop), lock-node, lockctl and loadtest. The load
+# scripts are in /scripts.
 
 # Keeps only what decides which dependencies are built: manifests, cargo's settings, and empty programs instead of the
 # code. So an edited source file does not change the result of this stage, and Docker reuses the dependencies below.
 FROM rust:1-slim-trixie AS manifests
 WORKDIR /src
 COPY . .
-RUN find . -type f ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' \
+RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' \
         ! -path '*/src/lib.rs' ! -path '*/src/main.rs' -delete \
  && find . -type d -empty -delete \
  && find . -name lib.rs -exec truncate -s 0 {} + \
@@ -27,16 +28,20 @@ RUN mkdir /out \
       install -s -m 755 "${PROGRAMS:-target/release}/$program" /out/ || exit 1; \
     done
 
-# The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox for the shell
-# commands in docker-compose.yml.
+# The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox and setpriv for the
+# shell commands of docker-compose.yml.
 FROM debian:trixie-slim AS files
 RUN apt-get update && apt-get install -y --no-install-recommends busybox-static ca-certificates
 COPY --from=build /out/ /out/usr/local/bin/
-RUN mkdir -p /out/bin /owned/data /owned/secrets /owned/report \
- && cp "$(command -v busybox)" /out/bin/ \
+COPY docker/loadtest-as-owner /out/bin/
+COPY loadtest/scripts /out/scripts
+RUN mkdir -p /owned/data /owned/secrets /owned/report \
+ && mkdir -m 1777 /out/tmp \
+ && chmod -R a+rX /out \
+ && cp "$(command -v busybox)" "$(command -v setpriv)" /out/bin/ \
  && cp -L --parents /etc/ssl/certs/ca-certificates.crt /out \
- && for tool in sh cat head mv tail test tr wget; do ln -s busybox "/out/bin/$tool"; done \
- && ldd /out/usr/local/bin/* | grep -o '/[^ ]*[.]so[^ ]*' | sort -u | xargs -I {} cp -L --parents {} /out
+ && for tool in sh cat head mv stat tail test tr wget; do ln -s busybox "/out/bin/$tool"; done \
+ && ldd /out/bin/setpriv /out/usr/local/bin/* | grep -o '/[^ ]*[.]so[^ ]*' | sort -u | xargs -I {} cp -L --parents {} /out
 # Under these names, `last-ticket` starts one service.
 RUN for name in inventory billing checkout card-gateway boxoffice; do ln -s last-ticket "/out/usr/local/bin/$name"; done
 

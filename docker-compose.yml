@@ -2,15 +2,13 @@
 # member of the lock cluster; docker-compose.separate.yml gives the members their own containers. The front door and the
 # members have ports on 127.0.0.1.
 #
-#   docker compose up -d --build --wait                      starts everything; then open http://127.0.0.1:8080
-#   docker compose exec boxoffice cat /secrets/presenter     prints the token that the page asks for
-#   docker compose run --rm loadtest compare --strategies none,raft --target http://boxoffice:8080
-#   docker compose --profile rivals up -d --wait             also starts Redis, etcd and Consul for the strategies of these names
-#   OTEL_EXPORTER_OTLP_ENDPOINT=http://jaeger:4318 docker compose --profile observability up -d --wait
-#                                                            also starts Prometheus (port 9090) and Jaeger (port 16686), and sends
-#                                                            the traces of all purchases to Jaeger
-#   docker compose kill billing-1                            stops an instance and its member; the others continue
-#   docker compose down -v                                   deletes everything, data included
+#   docker compose up                            starts everything, and prints the presenter's link to the page
+#   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
+#   docker compose run --rm loadtest compare     writes its report to ./loadtest-report
+#   docker compose kill billing-1                stops an instance and its member; the others continue
+#   docker compose --profile "*" down -v         deletes everything, data included
+#
+# docs/compose.md explains the rest, and the profiles `rivals` and `observability`.
 name: last-ticket
 
 x-program: &program
@@ -20,11 +18,13 @@ x-program: &program
   init: true
   volumes:
     - secrets:/secrets:ro
+  attach: false # `up` shows only the front door, so that its link stays on the screen; `logs` shows all
   healthcheck: &healthcheck # `wget -Y off` ignores the proxy variables that Docker may add to a container
-    interval: 2s
-    timeout: 2s
-    retries: 30
-    start_period: 30s
+    # Docker starts several processes for each check. Checks of all containers every 2 seconds keep almost half a core busy.
+    interval: 15s
+    timeout: 5s
+    retries: 4
+    start_period: 60s
 
 x-environment: &environment
   # The names by which the containers call each other, and your own.
@@ -53,7 +53,7 @@ x-lock-environment: &lock-environment
 
 x-after-secrets: &after-secrets
   secrets:
-    condition: service_healthy
+    condition: service_completed_successfully
 
 # The services do not wait for each other: none has locks until all three members have created the cluster.
 x-after-postgres: &after-postgres
@@ -64,6 +64,7 @@ services:
   # Creates random secrets at the first start, so that no secret is in the image or in this file.
   secrets:
     <<: *program
+    restart: "no"
     build:
       context: .
       args:
@@ -80,15 +81,12 @@ services:
           tr -dc a-z0-9 </dev/urandom | head -c 40 >"/secrets/$$name.new"
           mv "/secrets/$$name.new" "/secrets/$$name"
         done
-        printf 'postgres:5432:*:last_ticket:%s\n' "$$(cat /secrets/postgres)" >/secrets/pgpass
-        exec tail -f /dev/null
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "test", "-s", "/secrets/pgpass"]
+        [ -s /secrets/pgpass ] || printf 'postgres:5432:*:last_ticket:%s\n' "$$(cat /secrets/postgres)" >/secrets/pgpass
 
   postgres:
     image: postgres:17-trixie
     restart: unless-stopped
+    attach: false
     depends_on: *after-secrets
     environment:
       POSTGRES_USER: last_ticket
@@ -99,6 +97,7 @@ services:
       - secrets:/secrets:ro
     healthcheck:
       <<: *healthcheck
+      interval: 5s # the services wait for this check
       test: ["CMD", "pg_isready", "-q", "-h", "127.0.0.1", "-U", "last_ticket", "-d", "postgres"]
 
   # Started by docker-compose.separate.yml only. `scale: 0` makes `up` remove these containers, which frees their ports and
@@ -185,7 +184,7 @@ services:
     depends_on:
       <<: *after-postgres
       gateway:
-        condition: service_healthy
+        condition: service_started
     environment: &billing-environment
       <<: *environment
       INSTANCE: billing-2
@@ -240,17 +239,11 @@ services:
   boxoffice:
     <<: *program
     command: last-ticket boxoffice
-    depends_on:
-      checkout-1:
-        condition: service_healthy
-      checkout-2:
-        condition: service_healthy
-      inventory-2:
-        condition: service_healthy
-      billing-2:
-        condition: service_healthy
+    attach: true
+    depends_on: [checkout-1, checkout-2, inventory-1, inventory-2, billing-1, billing-2]
     environment:
       LISTEN: 0.0.0.0:8080
+      PUBLIC_URL: http://${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}
       ALLOWED_HOSTS: boxoffice,${ALLOWED_HOSTS:-localhost} # the name by which the load test calls it, and your own
       CHECKOUT_URLS: http://checkout-1:8101,http://checkout-2:8101
       INVENTORY_URLS: http://inventory-1:8201,http://inventory-2:8201
@@ -258,11 +251,12 @@ services:
       GATEWAY_URL: http://gateway:8401
       LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
       LOCK_CLIENT_TOKEN: *lock-client-token
-      PRESENTER_TOKEN_FILE: &presenter-token /secrets/presenter
+      PRESENTER_TOKEN_FILE: /secrets/presenter
       OTEL_EXPORTER_OTLP_ENDPOINT: *traces
-      RUST_LOG: ${RUST_LOG:-info}
+      RUST_LOG: ${RUST_LOG:-warn} # so that the link is the last line
     ports:
       - "127.0.0.1:${FRONT_DOOR_PORT:-8080}:8080"
+      - "${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}:8080" # Compose merges equal entries
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "wget", "-Y", "off", "-q", "-O", "/dev/null", "http://127.0.0.1:8080/readyz"]
@@ -271,6 +265,7 @@ services:
     image: redis:8-trixie
     profiles: [rivals]
     restart: unless-stopped
+    attach: false
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "redis-cli", "ping"]
@@ -278,6 +273,7 @@ services:
     image: quay.io/coreos/etcd:v3.5.16
     profiles: [rivals]
     restart: unless-stopped
+    attach: false
     environment:
       ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd:2379
@@ -288,6 +284,7 @@ services:
     image: hashicorp/consul:1.20 # one agent that keeps its data in memory
     profiles: [rivals]
     restart: unless-stopped
+    attach: false
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "consul", "members"]
@@ -296,6 +293,7 @@ services:
     image: prom/prometheus:v3.5.0
     profiles: [observability]
     restart: unless-stopped
+    attach: false
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
     ports:
@@ -307,21 +305,25 @@ services:
     image: jaegertracing/jaeger:2.11.0 # keeps the traces in memory
     profiles: [observability]
     restart: unless-stopped
+    attach: false
     ports:
       - "127.0.0.1:${JAEGER_PORT:-16686}:16686"
 
-  # Not started by `up`: docker compose run --rm loadtest compare --target http://boxoffice:8080
+  # Not started by `up`: docker compose run --rm loadtest compare
   loadtest:
     image: last-ticket:local
     pull_policy: never
     profiles: [loadtest]
     init: true
-    entrypoint: ["loadtest"]
+    user: "0" # root, only until the entry point has read the token
+    entrypoint: ["loadtest-as-owner"]
+    working_dir: /report
     environment:
+      LOADTEST_TARGET: http://boxoffice:8080
+      BASE_URL: http://boxoffice:8080 # for k6 scripts
       LOADTEST_OUT: /report
-      PRESENTER_TOKEN_FILE: *presenter-token
     volumes:
-      - reports:/report
+      - ${REPORT_DIR:-./loadtest-report}:/report
       - secrets:/secrets:ro
 
 volumes:
@@ -330,4 +332,3 @@ volumes:
   lock-1:
   lock-2:
   lock-3:
-  reports:
