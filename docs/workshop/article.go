@@ -3,6 +3,7 @@
 //	go run article.go
 //
 // Press Ctrl-C while the task runs, and start the program again. It waits until the session of the first run has expired.
+// LOCK_URLS names other lock nodes, and LOCK_CLIENT_TOKEN the token that they require.
 package main
 
 import (
@@ -47,7 +48,7 @@ func main() {
 	}
 	log.Print("lock acquired, fencing token ", token)
 
-	// The task. A real one sends the fencing token with each write, and the database refuses a lower token than the last.
+	// The task. In a real one, each write checks the fencing token and the version that was read (lab 5).
 	select {
 	case <-time.After(10 * time.Second):
 		log.Print("task finished")
@@ -88,6 +89,9 @@ func send(method, path, body string, limit time.Duration) (uint64, error) {
 			return 0, err
 		}
 		request.Header.Set("Content-Type", "application/json")
+		if token := os.Getenv("LOCK_CLIENT_TOKEN"); token != "" {
+			request.Header.Set("Authorization", "Bearer "+token)
+		}
 		response, err := client.Do(request)
 		node = nodes[try%len(nodes)]
 		if err == nil {

@@ -10,15 +10,15 @@ use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_kit::peer::Call;
-use service_kit::{CallError, Peer, http_client, input};
+use service_kit::{CallError, Peer, Secret, http_client, input};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
-use ticketing_types::{ChargeStrategy, Strategy};
+use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 use tokio_util::sync::CancellationToken;
 
-use super::LabArgs;
 use super::page::Page;
 use super::words::{self, Lang, Word};
+use super::{LabArgs, terminal};
 use crate::{Suite, SuiteConfig, ready};
 
 /// Seats and buyers of a round.
@@ -26,6 +26,8 @@ const SEATS: u32 = 10;
 const BUYERS: u32 = 100;
 /// Protects the money on all sides of a comparison, so that only inventory's lock differs.
 pub(super) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
+/// Some effects need luck. An experiment that has not shown its effect runs up to this many times.
+pub(super) const TRIES: u32 = 5;
 /// Timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
@@ -37,6 +39,8 @@ const REST: Duration = Duration::from_secs(30);
 pub(super) struct Bench {
     pub(super) lang: Lang,
     pub(super) shop: Shop,
+    pub(super) lock_token: Option<Secret>,
+    is_interactive: bool,
     door: Peer,
     headers: HeaderMap,
     /// The front door whose page shows the lab.
@@ -48,6 +52,17 @@ pub(super) struct Bench {
     has_isolated: AtomicBool,
     /// For all programs that the lab starts.
     pub(super) tether: Tether,
+}
+
+/// What the page shows of a lab.
+pub(super) enum Part<'a> {
+    Question,
+    /// The live log of the lock nodes.
+    Log,
+    /// The first table, the right answer, and the explanation.
+    Result {
+        verdict: &'a str,
+    },
 }
 
 impl Bench {
@@ -86,6 +101,8 @@ impl Bench {
         let bench = Self {
             lang: args.lang,
             shop,
+            lock_token: args.lock_token.clone(),
+            is_interactive: args.is_interactive(),
             door,
             headers,
             stage,
@@ -106,10 +123,7 @@ impl Bench {
     /// Connects the lock nodes again, and stops a shop that was started for this lab.
     pub(super) async fn close(self) -> anyhow::Result<()> {
         if self.has_isolated.load(Relaxed) {
-            for node in 1..=3 {
-                let _: Value = self.send(self.door.delete(format!("/v1/faults/raft.peer/{node}"))).await?;
-            }
-            ready::wait(self.shop.base(), REST).await?;
+            self.reconnect().await?;
         }
         match self.own {
             Some((suite, _, _dir)) => {
@@ -120,11 +134,16 @@ impl Bench {
         }
     }
 
-    /// Shows the lab on the page: its question, and the result and its explanation if there is a result.
-    pub(super) async fn show(&self, title: &str, page: &Page) -> Result<(), CallError> {
+    /// Shows a part of the lab on the page.
+    pub(super) async fn show(&self, title: &str, page: &Page, part: Part<'_>) -> Result<(), CallError> {
         let mut lab = json!({ "title": title, "question": page.question, "guesses": page.guesses });
-        if let Some(result) = self.result.get() {
-            (lab["result"], lab["why"]) = (json!(result), json!(page.why));
+        match part {
+            Part::Question => {}
+            Part::Log => lab["shows_log"] = json!(true),
+            Part::Result { verdict } => {
+                lab["result"] = json!(self.result.get());
+                lab["why"] = json!(format!("{verdict} {}", page.why));
+            }
         }
         self.send(self.stage.put("/v1/lab").json(&lab)).await
     }
@@ -160,6 +179,18 @@ impl Bench {
         (answer, sent.elapsed())
     }
 
+    /// Sends an order again while the answer is "in progress", as a buyer's page does.
+    pub(super) async fn buy_to_the_end(&self, order: &Order) -> Answer {
+        let until = Instant::now() + TIMEOUT;
+        loop {
+            let answer = self.shop.buy(order, TIMEOUT).await;
+            match answer.retry_pause() {
+                Some(pause) if Instant::now() < until => tokio::time::sleep(pause).await,
+                _ => return answer,
+            }
+        }
+    }
+
     /// Waits until all purchases of the event have ended, and audits it.
     pub(super) async fn audit(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
         let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), REST).await;
@@ -180,11 +211,28 @@ impl Bench {
         fired.with_context(|| format!("the shop has no fault point {point}"))
     }
 
-    /// Cuts a lock node off from the others, until [`Bench::close`].
+    /// Cuts a lock node off from the others, until [`Bench::reconnect`] or [`Bench::close`].
     pub(super) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
         let fault = json!({ "effect": "error=503" });
         let _: Value = self.send(self.door.put(format!("/v1/faults/raft.peer/{node}")).json(&fault)).await?;
+        Ok(())
+    }
+
+    /// Connects all lock nodes again, and waits until the shop is ready.
+    pub(super) async fn reconnect(&self) -> anyhow::Result<()> {
+        for node in 1..=3 {
+            let _: Value = self.send(self.door.delete(format!("/v1/faults/raft.peer/{node}"))).await?;
+        }
+        ready::wait(self.shop.base(), REST).await
+    }
+
+    /// Waits for the Enter key, if a person runs the lab.
+    pub(super) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
+        if self.is_interactive {
+            say_line!();
+            terminal::read_line(&self.say(prompt)).await?;
+        }
         Ok(())
     }
 
@@ -215,24 +263,22 @@ impl Bench {
     /// Prints a table. The first row has the heads.
     pub(super) fn table(&self, rows: &[Vec<String>]) {
         self.result.get_or_init(|| rows.to_vec());
-        let width = |column: usize| {
-            rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max()
-        };
-        say_line!();
-        for row in rows {
-            let cells = row
-                .iter()
-                .enumerate()
-                .map(|(at, cell)| format!("{cell:<width$}", width = width(at).unwrap_or(0)));
-            say_line!("  {}", cells.collect::<Vec<_>>().join("   ").trim_end());
-        }
+        say_line!("\n{}", terminal::table(rows));
     }
 }
 
-/// `2.4 s`, or `24 ms`.
-pub(super) fn time(time: Duration) -> String {
-    match time.as_millis() {
-        ms @ 0..1000 => format!("{ms} ms"),
-        _ => format!("{:.1} s", time.as_secs_f64()),
+pub(super) fn fault(point: &str, effect: &str) -> anyhow::Result<FaultSpec> {
+    format!("{point}={effect}").parse().map_err(anyhow::Error::msg)
+}
+
+/// Waits until the condition is true. Returns `false` if it is not within [`REST`].
+pub(super) async fn wait_until(condition: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<bool> {
+    let until = Instant::now() + REST;
+    while !condition().await? {
+        if Instant::now() > until {
+            return Ok(false);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    Ok(true)
 }

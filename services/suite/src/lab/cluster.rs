@@ -1,31 +1,25 @@
-//! Labs 4, 5 and 7: what happens to a purchase if the lock cluster loses its leader, a lock or its majority.
+//! Labs 4 and 7: what happens to a purchase if the lock cluster loses its leader or its majority.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use buyers::Order;
-use futures::future::join_all;
-use ticketing_types::{FaultSpec, Strategy};
-use tokio::time::sleep;
+use ticketing_types::Strategy;
 
-use super::bench::{Bench, time};
+use super::RightGuess;
+use super::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
+use super::terminal::time;
 use super::words::*;
 
-/// The fault point between the read and the write of the stock.
-const SECTION: &str = "inventory.critical-section";
-/// How long the service of lab 5 is paused: three seconds longer than its lock lives.
-const PAUSE: &str = "pause=8s";
-/// How long the buyers of lab 7 wait.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// Pause between two looks at the shop, and how many there are at most.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-const LOOKS_MAX: u32 = 70;
+/// How long the buyer of lab 7 waits for the purchase with the lock. The shop itself waits for 4 seconds.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is lost.
-pub(super) async fn leader_lost(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     let old = leader(bench).await?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
     let mut rows = vec![vec![bench.say(BUYER), bench.say(ANSWER), bench.say(TIME)]];
+    let mut all_served = true;
     for buyer in 1..=6 {
         if buyer == 4 {
             bench.isolate(old).await?;
@@ -33,74 +27,63 @@ pub(super) async fn leader_lost(bench: &Bench) -> anyhow::Result<bool> {
             rows.push(vec![String::new(), isolated, String::new()]);
         }
         let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;
+        all_served &= answer.is_completed();
         rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(took)]);
     }
     bench.table(&rows);
     // The front door looks at the lock nodes twice a second.
-    for _ in 0..LOOKS_MAX {
-        if leader(bench).await.is_ok_and(|new| new != old) {
-            return Ok(bench.audit(&plan).await?.sold == 6);
-        }
-        sleep(LOOK_EVERY).await;
-    }
-    Ok(false)
+    let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
+    bench.pause(BEFORE_RECONNECTING).await?;
+    bench.reconnect().await?;
+    bench.pause(AFTER_RECONNECTING).await?;
+    Ok((is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2))
 }
 
 async fn leader(bench: &Bench) -> anyhow::Result<u64> {
     bench.topology().await?["cluster"]["leader"].as_u64().context("the lock cluster has no leader")
 }
 
-/// Lab 5: a service stops while it has the lock, and writes after the lock has expired. Fencing refuses the write.
-pub(super) async fn lock_expired(bench: &Bench) -> anyhow::Result<bool> {
-    let sales = [bench.sale(Strategy::RaftUnfenced, 1).await?, bench.sale(Strategy::Raft, 1).await?];
-    let before = bench.faults_at(SECTION).await?;
-    let fault: FaultSpec = format!("{SECTION}={PAUSE}").parse().map_err(anyhow::Error::msg)?;
-    let ana = sales.each_ref().map(|plan| Order { fault: Some(fault.clone()), ..plan.burst_order(0) });
-    let ben = sales.each_ref().map(|plan| plan.burst_order(1));
-    let ben_buys = async {
-        // Ben comes when both of Ana's requests are paused.
-        for _ in 0..LOOKS_MAX {
-            if bench.faults_at(SECTION).await? >= before + 2 {
-                break;
-            }
-            sleep(LOOK_EVERY).await;
+/// Lab 7: no lock node can reach another one. A condition in the update needs no lock, so this shop still sells. The
+/// purchase with the lock has not failed: it completes when the nodes are connected again.
+pub(super) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> {
+    let (mut rows, mut seen) = sell_without_majority(bench).await?;
+    // If the election takes long, the shop gives the purchase up.
+    for _ in 1..TRIES {
+        if !seen {
+            (rows, seen) = sell_without_majority(bench).await?;
         }
-        anyhow::Ok(join_all(ben.iter().map(|order| bench.buy(order))).await)
-    };
-    let (ana, ben) = tokio::join!(join_all(ana.iter().map(|order| bench.buy(order))), ben_buys);
-
-    let mut rows = vec![vec![String::new(), "Ben".into(), "Ana".into(), bench.say(SOLD), bench.say(REFUSED)]];
-    let mut results = Vec::new();
-    for (((name, plan), ana), ben) in [UNFENCED, FENCED].into_iter().zip(&sales).zip(ana).zip(ben?) {
-        let audit = bench.audit(plan).await?;
-        let (ana, ben) = (bench.outcome(&ana.0), bench.outcome(&ben.0));
-        let refused = audit.stale_tokens_rejected;
-        rows.push(vec![bench.say(name), ben, ana, bench.of(audit.sold, 1), refused.to_string()]);
-        results.push((audit.sold, refused));
     }
     bench.table(&rows);
-    Ok(results == [(2, 0), (1, 1)])
+    Ok(seen.then_some(3))
 }
 
-/// Lab 7: no lock node can reach another one. A condition in the update needs no lock, so this shop still sells.
-pub(super) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<bool> {
+/// Returns the table of lab 7, and whether it shows the effect.
+async fn sell_without_majority(bench: &Bench) -> anyhow::Result<(Vec<Vec<String>>, bool)> {
     let plan = bench.sale(Strategy::Raft, 10).await?;
+    let order = |buyer, strategy| Order {
+        strategy,
+        charge_strategy: Some(SAME_CHARGE_STRATEGY),
+        ..plan.burst_order(buyer)
+    };
+    let sold = async || anyhow::Ok(bench.shop.audit(&plan.event_id(0)).await?.sold);
     for node in 1..=3 {
         bench.isolate(node).await?;
     }
-    let buyers = [(CONDITION, Strategy::Atomic), (LOCK, Strategy::Raft)].into_iter().zip(0..);
-    let purchases = buyers.map(async |((name, strategy), buyer)| {
-        let order = Order { strategy, ..plan.burst_order(buyer) };
-        let sent = Instant::now();
-        (name, bench.shop.buy(&order, ANSWER_WITHIN).await, sent.elapsed())
-    });
-    let purchases = join_all(purchases).await;
-    let mut rows = vec![vec![String::new(), bench.say(ANSWER), bench.say(TIME)]];
-    rows.extend(
-        purchases
-            .iter()
-            .map(|(name, answer, took)| vec![bench.say(*name), bench.outcome(answer), time(*took)]),
-    );
-    bench.table(&rows);
-    Ok(purchases[0].1.is_completed() && !purchases[1].1.is_completed())
+    let (ana, _) = bench.buy(&order(0, Strategy::Atomic)).await;
+    let after_ana = sold().await?;
+    let ben = bench.shop.buy(&order(1, Strategy::Raft), ANSWER_WITHIN).await;
+    let after_ben = sold().await?;
+    bench.reconnect().await?;
+    let later = bench.audit(&plan).await?.sold;
+    let again = bench.buy_to_the_end(&order(1, Strategy::Raft)).await;
+    let last = bench.audit(&plan).await?.sold;
+
+    let rows = vec![
+        vec![String::new(), bench.say(ANSWER), bench.say(SOLD_SO_FAR)],
+        vec![bench.say(CONDITION), bench.outcome(&ana), after_ana.to_string()],
+        vec![bench.say(BEN_LOCKS), bench.outcome(&ben), after_ben.to_string()],
+        vec![bench.say(RECONNECTED), String::new(), later.to_string()],
+        vec![bench.say(BEN_AGAIN), bench.outcome(&again), last.to_string()],
+    ];
+    Ok((rows, ben.is_silent() && again.is_completed() && [after_ana, after_ben, later, last] == [1, 1, 2, 2]))
 }

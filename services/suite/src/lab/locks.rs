@@ -10,7 +10,9 @@ use ticketing_types::Strategy;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-use super::bench::{Bench, time};
+use super::RightGuess;
+use super::bench::{Bench, fault};
+use super::terminal::time;
 use super::words::*;
 
 /// How long a cart of lab 9 waits for its second seat.
@@ -21,7 +23,7 @@ const TTL: Duration = Duration::from_secs(10);
 const EVENTS: u32 = 4;
 
 /// Lab 9: locks in opposite order block each other. One lock for everything makes all buyers wait.
-pub(super) async fn opposite_order(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (ana, ben) = (client(bench, "Ana", TTL).await?, client(bench, "Ben", TTL).await?);
     let run = RunId::fresh();
     let [a, b] = ["a", "b"].map(|seat| format!("seat/{run}/{seat}"));
@@ -42,17 +44,17 @@ pub(super) async fn opposite_order(bench: &Bench) -> anyhow::Result<bool> {
     let each = sell_all(bench, Strategy::Raft).await?;
     let all = sell_all(bench, Strategy::RaftGlobal).await?;
     let row = |name, (finished, took): (usize, Duration), of: u32| {
-        vec![bench.say(name), bench.of(finished, of), time(took)]
+        vec![bench.say(name), time(took), bench.of(finished, of)]
     };
     bench.table(&[
-        vec![String::new(), bench.say(FINISHED), bench.say(TIME)],
+        vec![String::new(), bench.say(TIME), bench.say(FINISHED)],
         row(ONE_BY_ONE, one_by_one, 2),
         row(TOGETHER, together, 2),
         row(LOCK_EACH, each, EVENTS),
         row(LOCK_ALL, all, EVENTS),
     ]);
     let counts = (one_by_one.0, together.0, each.0, all.0);
-    Ok(counts == (0, 2, EVENTS as usize, EVENTS as usize) && all.1 > each.1)
+    Ok((counts == (0, 2, EVENTS as usize, EVENTS as usize) && all.1 > each.1).then_some(3))
 }
 
 /// Counts the carts that got their locks in time.
@@ -66,13 +68,12 @@ fn finished(carts: [Result<(), LockError>; 2]) -> Result<usize, LockError> {
 
 /// Sells one ticket of each event, all at the same moment. Each critical section takes 500 ms.
 async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, Duration)> {
-    let fault = "inventory.critical-section=delay=500ms".parse().map_err(anyhow::Error::msg)?;
     let plan = Plan {
         events: EVENTS,
         capacity: 1,
         buyers: EVENTS,
         storm: None,
-        fault: Some(fault),
+        fault: Some(fault("inventory.critical-section", "delay=500ms")?),
         ..Plan::new(RunId::fresh(), strategy)
     };
     bench.shop.prepare(&plan).await?;
@@ -81,7 +82,7 @@ async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, D
 }
 
 /// Lab 11: a program is killed while it has the lock. The next one waits until the session of the first has expired.
-pub(super) async fn holder_killed(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (short, long, in_go) =
         tokio::join!(next_waits(bench, 2), next_waits(bench, 5), next_waits_in_go(bench));
     let (short, long) = (short?, long?);
@@ -92,7 +93,7 @@ pub(super) async fn holder_killed(bench: &Bench) -> anyhow::Result<bool> {
     if let Err(reason) = in_go {
         say_line!("\n{reason}");
     }
-    Ok(short > Duration::from_secs(1) && long > short)
+    Ok((short > Duration::from_secs(1) && long > short).then_some(2))
 }
 
 /// Returns how long a lock stays with a client that has stopped, as a killed program does.
@@ -121,6 +122,7 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let lock = async || {
         let mut program = Command::new(folder.path().join("article"));
         program.env("LOCK_URLS", &urls).stderr(Stdio::piped());
+        program.envs(bench.lock_token.iter().map(|token| ("LOCK_CLIENT_TOKEN", token.expose())));
         let mut program = bench.tether.spawn(&mut program)?;
         let mut log = BufReader::new(program.stderr.take().context("stderr is a pipe")?).lines();
         while !log.next_line().await?.context("article.go got no lock")?.contains("lock acquired") {}
@@ -135,7 +137,11 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
 /// A client of the lock cluster whose session outlives it by this time.
 async fn client(bench: &Bench, label: &str, ttl: Duration) -> anyhow::Result<LockClient> {
     let urls = lock_urls(bench).await?;
-    Ok(LockClient::connect(ClientConfig { label: label.to_owned(), ttl, ..ClientConfig::new(urls) }).await?)
+    let token = bench.lock_token.as_ref().map(|token| token.expose().to_owned());
+    let config = ClientConfig { label: label.to_owned(), ttl, token, ..ClientConfig::new(urls) };
+    let client = LockClient::connect(config).await?;
+    client.check(TTL).await.with_context(|| bench.say(NO_LOCK_NODES))?;
+    Ok(client)
 }
 
 async fn lock_urls(bench: &Bench) -> anyhow::Result<Vec<String>> {

@@ -1,14 +1,16 @@
 //! `last-ticket lab N`: the labs of the workshop.
 //!
 //! A lab asks a question, runs its experiment against a shop, prints what happened without and with the protection, and
-//! explains it. Title, question and explanation come from the pages in `docs/workshop`.
+//! explains it. Title, question and explanation come from the pages in `docs/workshop`. The result of the experiment
+//! decides which answer is right.
 //!
 //! | module | what it has |
 //! |---|---|
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
+//! | `terminal` | prints paragraphs and tables, and reads the guess |
 //! | `bench` | the shop of a lab, and what labs do with it |
-//! | `race`, `cluster`, `money`, `locks` | the labs |
+//! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
 //! | `orders` | the race of lab 1 as a small model |
 
 /// `println!`, but a reader that has seen enough (`head`, for example) causes no panic.
@@ -25,21 +27,27 @@ mod locks;
 mod money;
 mod orders;
 mod page;
+mod paused;
 mod race;
+mod terminal;
 mod words;
 
-use std::io::{IsTerminal as _, Write as _, stdin, stdout};
+use std::io::{IsTerminal as _, stdin};
 use std::process::ExitCode;
-use std::thread;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::builder::FalseyValueParser;
-use service_kit::{PresenterArgs, shutdown};
-use tokio::sync::oneshot;
+use service_kit::{PresenterArgs, Secret, shutdown};
 
-use bench::Bench;
+use bench::{Bench, Part};
 use page::Page;
 use words::Lang;
+
+/// The order in which the labs build on each other.
+const PATH: [usize; page::LABS] = [1, 2, 3, 4, 5, 12, 6, 7, 8, 9, 10, 11];
+
+/// The number of the guess that an experiment has confirmed; `None` if it did not show its effect.
+type RightGuess = Option<usize>;
 
 /// Flags of `last-ticket lab`.
 #[derive(Debug, Clone, clap::Args)]
@@ -60,7 +68,21 @@ pub struct LabArgs {
     #[command(flatten)]
     presenter: PresenterArgs,
 
-    /// Do not ask for a guess
+    /// File with the token that the lock cluster of that shop requires, or env:NAME for an environment variable
+    #[arg(
+        long = "lock-client-token-file",
+        env = "LOCK_CLIENT_TOKEN_FILE",
+        value_name = "FILE",
+        default_value = "env:LOCK_CLIENT_TOKEN",
+        value_parser = Secret::from_flag
+    )]
+    lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
+
+    /// Number of your guess [default: asks for it in a terminal]
+    #[arg(long, env = "LAB_GUESS", value_name = "NUMBER")]
+    guess: Option<usize>,
+
+    /// Do not ask for a guess, and do not wait for the Enter key
     #[arg(long, env = "LAB_NO_PAUSE", value_parser = FalseyValueParser::new())]
     no_pause: bool,
 
@@ -71,6 +93,12 @@ pub struct LabArgs {
     /// Print the commands to do the same by hand
     #[arg(long, env = "LAB_COMMANDS", value_parser = FalseyValueParser::new())]
     commands: bool,
+}
+
+impl LabArgs {
+    fn is_interactive(&self) -> bool {
+        !self.no_pause && stdin().is_terminal()
+    }
 }
 
 /// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
@@ -99,81 +127,86 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
         known.with_context(|| format!("{} {number}. {}", say(words::NO_LAB), say(words::ALL_LABS)))?;
     let page = Page::read(number, lang);
     if args.why || args.commands {
-        say_line!("{}", if args.why { &page.why } else { &page.commands });
+        say_line!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });
         return Ok(true);
     }
+    let guesses = page.guesses.len();
+    let is_offered = args.guess.is_none_or(|guess| (1..=guesses).contains(&guess));
+    ensure!(is_offered, "{} {guesses}", say(words::NO_SUCH_GUESS));
 
     let title = format!("{} {number}: {}", say(words::LAB), page.title);
-    say_line!("{title}\n\n{}\n", page.question);
+    say_line!("{title}\n\n{}\n", terminal::paragraph(&page.question));
     page.guesses.iter().for_each(|guess| say_line!("  {guess}"));
     say_line!();
     let shutdown = shutdown::on_signal()?;
     let bench = Bench::open(args, number == 10).await?;
-    let experiment = async {
-        bench.show(&title, &page).await?;
-        let guess = match !args.no_pause && stdin().is_terminal() {
-            true => ask(say(words::YOUR_GUESS), page.guesses.len()).await?,
-            false => None,
+    let lab = async {
+        bench.show(&title, &page, Part::Question).await?;
+        let guess = match args.guess {
+            None if args.is_interactive() => terminal::ask(say(words::YOUR_GUESS), guesses).await?,
+            guess => guess,
         };
-        let seen = play(number, &bench).await?;
-        bench.show(&title, &page).await?;
-        if let Some(guess) = guess {
-            say_line!("\n{} {}", say(words::GUESSED), page.guesses[guess - 1]);
+        if number == 4 {
+            bench.show(&title, &page, Part::Log).await?;
         }
-        anyhow::Ok(seen)
+        let right = play(number, &bench).await?;
+        let verdict = verdict(&page, guess, right, lang);
+        bench.show(&title, &page, Part::Result { verdict: &verdict }).await?;
+        say_line!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
+        say_line!("{} {} --commands", say(words::BY_HAND), command(number, lang));
+        if let Some(next) = PATH.into_iter().skip_while(|lab| *lab != number).nth(1) {
+            say_line!("{} {}", say(words::NEXT), command(next, lang));
+        }
+        anyhow::Ok(right.is_some())
     };
     let seen = tokio::select! {
-        seen = experiment => seen,
+        seen = lab => seen,
         () = shutdown.cancelled() => Err(anyhow::anyhow!("{}", say(words::STOPPED))),
     };
-    if let Ok(seen) = seen {
-        say_line!("\n{}\n\n{}\n", say(if seen { words::SEEN } else { words::NOT_SEEN }), page.why);
-        say_line!("{} {} --commands", say(words::BY_HAND), command(number, lang));
-        if number < page::LABS {
-            say_line!("{} {}", say(words::NEXT), command(number + 1, lang));
-        }
-    }
     if let Err(error) = bench.close().await {
         eprintln!("{error:#}");
     }
     seen
 }
 
-/// Runs the experiment, and returns whether its effect was seen.
-async fn play(number: usize, bench: &Bench) -> anyhow::Result<bool> {
+/// Runs the experiment, and prints its result.
+async fn play(number: usize, bench: &Bench) -> anyhow::Result<RightGuess> {
     match number {
         1 => race::no_lock(bench).await,
         2 => race::mutex(bench).await,
         3 => race::shared_lock(bench).await,
         4 => cluster::leader_lost(bench).await,
-        5 => cluster::lock_expired(bench).await,
+        5 => paused::lock_expired(bench).await,
         6 => money::reply_lost(bench).await,
         7 => cluster::no_lock_needed(bench).await,
         8 => race::released_early(bench).await,
         9 => locks::opposite_order(bench).await,
         10 => money::crash(bench).await,
         11 => locks::holder_killed(bench).await,
+        12 => money::double_click(bench).await,
         _ => bail!("lab {number} has a page and no experiment"),
     }
 }
 
-/// Asks until the answer is the number of a guess, or empty.
-async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option<usize>> {
-    loop {
-        print!("{question} (1-{guesses}) ");
-        stdout().flush()?;
-        // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
-        let (sender, line) = oneshot::channel();
-        thread::spawn(|| sender.send(stdin().lines().next()));
-        let Some(line) = line.await?.transpose()?.filter(|line| !line.trim().is_empty()) else {
-            return Ok(None);
-        };
-        if let Some(guess) = line.trim().parse().ok().filter(|guess| (1..=guesses).contains(guess)) {
-            return Ok(Some(guess));
-        }
-    }
+/// Says which answer is right, and whether the learner has chosen it.
+fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> String {
+    let Some(right) = right else { return words::NOT_SEEN[lang as usize].to_owned() };
+    let words = match guess {
+        None => words::RIGHT_ANSWER,
+        Some(guess) if guess == right => words::GUESSED_RIGHT,
+        Some(_) => words::GUESSED_WRONG,
+    };
+    format!("{} {}.", words[lang as usize], page.guesses[right - 1].replacen(". ", ": ", 1))
 }
 
+/// Returns the command that runs a lab in the way in which this one was started.
 fn command(number: usize, lang: Lang) -> String {
-    format!("last-ticket lab {number}{}", ["", " --lang es"][lang as usize])
+    // `cargo run` sets this variable. Then the program is usually not in the `PATH`.
+    let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == env!("CARGO_PKG_NAME"));
+    let program = match (by_cargo, cfg!(debug_assertions)) {
+        (true, true) => "cargo run --",
+        (true, false) => "cargo run --release --",
+        (false, _) => "last-ticket",
+    };
+    format!("{program} lab {number}{}", ["", " --lang es"][lang as usize])
 }

@@ -1,46 +1,75 @@
-//! Labs 6 and 10: a reply or a whole instance is lost in the middle of a purchase.
+//! Labs 12, 6 and 10: a purchase is sent twice, loses a reply, or loses its instance. The buyer must pay once.
 
 use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::Context as _;
 use buyers::{Order, Shop, Tether};
+use ticketing_types::audit::AuditReport;
 use ticketing_types::billing::Card;
-use ticketing_types::{PaymentKey, Strategy};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::bench::{Bench, time};
+use super::RightGuess;
+use super::bench::{Bench, fault};
+use super::terminal::time;
 use super::words::*;
 use crate::SuiteConfig;
 
+/// Lab 12: a buyer clicks twice. Checkout's lock makes one purchase of the two requests.
+pub(super) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
+    let mut rows = vec![vec![String::new(), bench.say(CHARGES), bench.say(TICKETS)]];
+    let mut results = Vec::new();
+    for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::Raft)] {
+        let plan = bench.sale(Strategy::Raft, 10).await?;
+        // Both sides wait between the read and the write, so that one buyer is enough to show the race.
+        let slow = fault("checkout.critical-section", "delay=1s")?;
+        let order = Order { charge_strategy: Some(strategy), fault: Some(slow), ..plan.burst_order(0) };
+        tokio::join!(bench.buy(&order), bench.buy(&order));
+        let audit = bench.audit(&plan).await?;
+        rows.push(vec![bench.say(name), statement(bench, &audit).await?, audit.sold.to_string()]);
+        results.push((charges(&audit), audit.sold));
+    }
+    bench.table(&rows);
+    Ok((results == [(2, 2), (1, 1)]).then_some(2))
+}
+
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
-pub(super) async fn reply_lost(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), bench.say(ANSWER), bench.say(CHARGES)]];
-    let mut charges = Vec::new();
+    let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
         let plan = bench.sale(Strategy::Raft, 1).await?;
         let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
         let (answer, _) = bench.buy(&order).await;
         let audit = bench.audit(&plan).await?;
-        let (charged, price) =
-            (audit.charged + audit.double_charged, bench.shop.event(&plan.event_id(0)).await?.price);
-        charges.push(charged);
-        rows.push(vec![bench.say(name), bench.outcome(&answer), format!("{charged} × {price}")]);
+        results.push(charges(&audit));
+        rows.push(vec![bench.say(name), bench.outcome(&answer), statement(bench, &audit).await?]);
     }
     bench.table(&rows);
-    Ok(charges[0] > 1 && charges[1] == 1)
+    Ok((results == [2, 1]).then_some(2))
+}
+
+/// Counts the charges of an event that has one buyer: the first one, and those beyond it.
+fn charges(audit: &AuditReport) -> i64 {
+    audit.charged.min(1) + audit.double_charged
+}
+
+/// `2 × 49.00 EUR`.
+async fn statement(bench: &Bench, audit: &AuditReport) -> anyhow::Result<String> {
+    Ok(format!("{} × {}", charges(audit), bench.shop.event(&audit.event_id).await?.price))
 }
 
 /// Lab 10: checkout dies after the card was authorized. Another instance finishes the purchase.
-pub(super) async fn crash(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (_, config, _) = bench.own.as_ref().context("this lab needs its own shop")?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
     let (mut checkout, url) = start_checkout(config, &bench.tether).await?;
-    let fault = "checkout.after-authorize=exit".parse().map_err(anyhow::Error::msg)?;
+    let fault = fault("checkout.after-authorize", "exit")?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
-    let died = Instant::now();
     let answer = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
+    let died = Instant::now();
     checkout.wait().await?;
     let crashed = bench.shop.audit(&plan.event_id(0)).await?;
     let continued = bench.audit(&plan).await?;
@@ -48,17 +77,17 @@ pub(super) async fn crash(bench: &Bench) -> anyhow::Result<bool> {
     let (again, _) = bench.buy(&plan.burst_order(0)).await;
     let last = bench.audit(&plan).await?;
 
-    let row = |name, answer, sold: i64, charged: i64| {
-        vec![bench.say(name), answer, sold.to_string(), charged.to_string()]
+    let row = |name, answer, audit: &AuditReport| {
+        vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
     };
     bench.table(&[
-        vec![String::new(), bench.say(ANSWER), bench.say(SOLD), bench.say(CHARGES)],
-        row(CRASHED, bench.outcome(&answer), crashed.sold, crashed.charged),
-        row(CONTINUED, time(took), continued.sold, continued.charged),
-        row(TRIES_AGAIN, bench.outcome(&again), last.sold, last.charged + last.double_charged),
+        vec![String::new(), bench.say(ANSWER), bench.say(TICKETS), bench.say(CHARGES)],
+        row(bench.say(CRASHED), bench.outcome(&answer), &crashed),
+        row(format!("{} {}", time(took), bench.say(CONTINUED)), String::new(), &continued),
+        row(bench.say(TRIES_AGAIN), bench.outcome(&again), &last),
     ]);
     let counts = (crashed.sold, continued.sold, last.sold, last.charged, last.double_charged);
-    Ok(answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0))
+    Ok((answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0)).then_some(3))
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.

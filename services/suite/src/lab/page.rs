@@ -3,8 +3,9 @@
 
 use super::words::Lang;
 
-/// Columns of a printed paragraph.
-const WIDTH: usize = 100;
+/// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
+const SOURCE: &str = "source docs/workshop/by-hand.sh";
+const FUNCTIONS: &str = include_str!("../../workshop/by-hand.sh");
 
 macro_rules! pages {
     ($($file:literal)+) => {
@@ -17,11 +18,11 @@ macro_rules! pages {
 
 static PAGES: [[&str; 2]; LABS] = pages!(
     "lab-01.md" "lab-02.md" "lab-03.md" "lab-04.md" "lab-05.md" "lab-06.md" "lab-07.md" "lab-08.md" "lab-09.md"
-    "lab-10.md" "lab-11.md"
+    "lab-10.md" "lab-11.md" "lab-12.md"
 );
 
 /// The number of labs.
-pub(super) const LABS: usize = 11;
+pub(super) const LABS: usize = 12;
 
 /// The parts of a page that the program prints.
 pub(super) struct Page {
@@ -46,25 +47,16 @@ impl Page {
         let blocks = by_hand.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
         Self {
             title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
-            question: wrap(&question.join(" ")),
+            question: one_line(&question.join(" ")),
             guesses: top.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit())).collect(),
-            why: wrap(why),
-            commands: blocks.map(|(_, code)| code).collect::<String>().trim_end().to_owned(),
+            why: one_line(why),
+            commands: blocks.map(|(_, code)| code).collect::<String>().trim_end().replace(SOURCE, FUNCTIONS),
         }
     }
 }
 
-/// Breaks a text into lines of at most [`WIDTH`] columns.
-fn wrap(text: &str) -> String {
-    let (mut wrapped, mut column) = (String::new(), 0);
-    for word in text.split_whitespace() {
-        let width = word.chars().count();
-        let fits = column + 1 + width <= WIDTH;
-        column = if fits { column + 1 + width } else { width };
-        wrapped.push(if fits { ' ' } else { '\n' });
-        wrapped.push_str(word);
-    }
-    wrapped.trim_start().to_owned()
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -85,15 +77,21 @@ mod tests {
                 assert!(page.guesses.len() >= 2, "{name}: the guesses are {:?}", page.guesses);
                 let ends = page.why.split_whitespace().filter(|word| word.ends_with(['.', '?', '!']));
                 assert!((1..=5).contains(&ends.count()), "{name}: one to five sentences: {}", page.why);
-                assert!(!page.commands.is_empty(), "{name}: no commands");
+                assert!(page.commands.contains(FUNCTIONS), "{name}: no commands");
             }
         }
     }
 
     #[test]
-    fn long_lines_are_wrapped_between_words() {
-        let text = wrap(&"word ".repeat(50));
-        assert!(text.lines().all(|line| line.len() <= WIDTH && line.starts_with("word")), "{text}");
-        assert_eq!(text.split_whitespace().count(), 50);
+    fn both_languages_have_the_same_figures_and_commands() {
+        for (number, texts) in (1..).zip(PAGES) {
+            let [english, spanish] = texts.map(|text| {
+                text.split(|c: char| !c.is_ascii_digit())
+                    .filter(|figure| !figure.is_empty())
+                    .collect::<Vec<_>>()
+            });
+            assert_eq!(english, spanish, "lab {number}");
+            assert_eq!(Page::read(number, Lang::En).commands, Page::read(number, Lang::Es).commands);
+        }
     }
 }

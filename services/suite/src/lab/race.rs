@@ -9,16 +9,15 @@ use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
 
-use super::bench::{Bench, SAME_CHARGE_STRATEGY, time};
+use super::RightGuess;
+use super::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
 use super::orders;
+use super::terminal::time;
 use super::words::*;
 
-/// A race needs luck. A round that has shown none is repeated, up to this many rounds.
-const TRIES: u32 = 5;
-
 /// Lab 1: without a lock, several buyers get the same seat.
-pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<bool> {
-    let seen = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
+pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
+    let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
 
     say_line!("\n{}", bench.say(ALL_ORDERS));
     let orders = orders::all(bench.lang);
@@ -28,11 +27,11 @@ pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<bool> {
     rows.extend(orders.into_iter().map(|(steps, sold)| [steps, vec![sold.to_string()]].concat()));
     bench.table(&rows);
     say_line!("\n{} {}", bench.of(twice, count), bench.say(SELL_TWICE));
-    Ok(seen)
+    Ok(sold.map(guess_for_sold))
 }
 
 /// Lab 2: a mutex protects one instance, not two.
-pub(super) async fn mutex(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
     let one = reserve(bench, 1).await?;
     let mut two = reserve(bench, 2).await?;
     for _ in 1..TRIES {
@@ -45,7 +44,7 @@ pub(super) async fn mutex(bench: &Bench) -> anyhow::Result<bool> {
         vec![bench.say(ONE_INSTANCE), bench.of(one, 10)],
         vec![bench.say(TWO_INSTANCES), bench.of(two, 10)],
     ]);
-    Ok(one == 10 && two > 10)
+    Ok((one == 10 && two > 10).then_some(2))
 }
 
 /// Lets 40 buyers reserve 10 seats at this many instances of inventory. Returns how many succeeded.
@@ -73,10 +72,11 @@ async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
 }
 
 /// Lab 3: a lock that all instances share, and its price.
-pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<bool> {
+pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let rounds = [(NO_LOCK, Strategy::None), (MUTEX, Strategy::Process), (LOCK, Strategy::Raft)];
-    let seen = compare(bench, &rounds).await?;
+    let seen = compare(bench, &rounds).await?.is_some();
 
+    let mut wait = Duration::ZERO;
     let mut rows = vec![vec![String::new(), bench.say(PURCHASE_MS), bench.say(LOCK_MS)]];
     for (name, strategy) in [rounds[0], rounds[2]] {
         let mut plan = bench.sale(strategy, 9).await?;
@@ -87,22 +87,39 @@ pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<bool> {
             purchases.push(took.as_secs_f64());
             waits.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms / 1000.0));
         }
-        let typical = |times: Vec<f64>| time(Duration::from_secs_f64(median(times)));
-        rows.push(vec![bench.say(name), typical(purchases), typical(waits)]);
+        let typical = |times: Vec<f64>| Duration::from_secs_f64(median(times));
+        wait = typical(waits);
+        rows.push(vec![bench.say(name), time(typical(purchases)), time(wait)]);
     }
     bench.table(&rows);
-    Ok(seen)
+    // The last row is the one with the lock.
+    Ok(seen.then_some(match wait.as_micros() {
+        ..100 => 1,
+        100..=1_000_000 => 2,
+        _ => 3,
+    }))
 }
 
 /// Lab 8: a lock that is released before the write protects nothing.
-pub(super) async fn released_early(bench: &Bench) -> anyhow::Result<bool> {
-    compare(bench, &[(EARLY, Strategy::RaftEarly), (IN_TIME, Strategy::Raft)]).await
+pub(super) async fn released_early(bench: &Bench) -> anyhow::Result<RightGuess> {
+    let sold = compare(bench, &[(EARLY, Strategy::RaftEarly), (IN_TIME, Strategy::Raft)]).await?;
+    Ok(sold.map(guess_for_sold))
 }
 
-/// Runs a round with each strategy and prints the results. Returns whether exactly those oversold that promise nothing.
-async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<bool> {
-    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(OVERSOLD)]];
-    let mut seen = true;
+/// The guesses of labs 1 and 8: exactly 10 tickets, 11 to 20, or more.
+fn guess_for_sold(sold: i64) -> usize {
+    match sold {
+        ..=10 => 1,
+        11..=20 => 2,
+        _ => 3,
+    }
+}
+
+/// Runs a round with each strategy and prints the results. Returns the tickets of the first round, if exactly those
+/// strategies oversold that promise nothing.
+async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Option<i64>> {
+    let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
+    let (mut seen, mut first) = (true, None);
     for &(name, strategy) in rounds {
         let mut round = bench.round(strategy).await?;
         for _ in 1..TRIES {
@@ -111,8 +128,14 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<b
             }
         }
         seen &= (round.oversold == 0) == strategy.promises();
-        rows.push(vec![bench.say(name), bench.of(round.sold, round.capacity), round.oversold.to_string()]);
+        first.get_or_insert(round.sold);
+        rows.push(vec![
+            bench.say(name),
+            round.capacity.to_string(),
+            round.sold.to_string(),
+            round.oversold.to_string(),
+        ]);
     }
     bench.table(&rows);
-    Ok(seen)
+    Ok(first.filter(|_| seen))
 }

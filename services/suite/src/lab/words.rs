@@ -22,14 +22,17 @@ words! {
     LAB: "Lab", "Laboratorio";
     START: "Start with:", "Para empezar:";
     YOUR_GUESS: "Your guess?", "¿Qué crees?";
-    GUESSED: "Your guess was:", "Tu respuesta fue:";
+    GUESSED_RIGHT: "Your guess was right. The answer is", "Acertaste. La respuesta es la";
+    GUESSED_WRONG: "Your guess was wrong. The right answer is", "No acertaste. La respuesta correcta es la";
+    RIGHT_ANSWER: "The right answer is", "La respuesta correcta es la";
+    NO_SUCH_GUESS: "--guess is a number from 1 to", "--guess es un número del 1 al";
     STARTING: "Starting a shop on free ports, with its data in a temporary folder …",
         "Iniciando una tienda en puertos libres, con sus datos en una carpeta temporal …";
     NOT_TARGET: "This lab ends a part of the shop, so it does not use the shop of --target.",
         "Este laboratorio detiene una parte de la tienda, así que no usa la tienda de --target.";
     WATCH: "Open this page to show the lab to others:", "Abre esta página para mostrar el laboratorio a otros:";
-    SEEN: "This is the expected result.", "Este es el resultado esperado.";
-    NOT_SEEN: "The result is different this time. Run the lab again.", "Esta vez el resultado fue otro. Repite el laboratorio.";
+    NOT_SEEN: "The lab did not show its effect this time. Run it again.",
+        "Esta vez el laboratorio no mostró su efecto. Repítelo.";
     BY_HAND: "By hand:", "A mano:";
     NEXT: "Next:   ", "Sigue: ";
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
@@ -39,16 +42,20 @@ words! {
         "ahí no responde ninguna tienda. Inicia una con `last-ticket`, o quita --target";
     NO_FAULTS: "this shop was started without faults, which the labs need",
         "esta tienda se inició sin los fallos simulados que necesitan los laboratorios";
+    NO_LOCK_NODES: "this lab calls the lock nodes, and needs their token in LOCK_CLIENT_TOKEN if they have one",
+        "este laboratorio llama a los nodos de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tienen";
     STOPPED: "it was stopped", "se detuvo";
     // heads of tables
     OF: "of", "de";
+    SEATS: "seats", "asientos";
     SOLD: "sold", "vendidos";
+    SOLD_SO_FAR: "sold so far", "total vendido";
     OVERSOLD: "oversold", "vendidos de más";
     TICKETS: "tickets", "boletos";
     SEATS_HELD: "seats reserved", "asientos reservados";
     PURCHASE_MS: "one purchase", "una compra";
     LOCK_MS: "wait for the lock", "espera del bloqueo";
-    REFUSED: "old writes refused", "escrituras antiguas rechazadas";
+    REFUSED_BY: "refused by", "lo rechaza";
     CHARGES: "charges", "cobros";
     BUYER: "buyer", "comprador";
     ANSWER: "answer", "respuesta";
@@ -64,17 +71,23 @@ words! {
     ONE_INSTANCE: "a mutex, one instance", "un mutex, una instancia";
     TWO_INSTANCES: "a mutex each, two instances", "un mutex en cada una, dos instancias";
     ISOLATED: "is isolated", "queda aislado";
-    UNFENCED: "without fencing tokens", "sin fencing tokens";
-    FENCED: "with fencing tokens", "con fencing tokens";
+    BEN_FIRST: "no check, Ben writes first", "sin control, Ben escribe antes";
+    ANA_FIRST: "no check, Ana writes first", "sin control, Ana escribe antes";
+    BEN_FIRST_CHECKED: "checked, Ben writes first", "con control, Ben escribe antes";
+    ANA_FIRST_CHECKED: "checked, Ana writes first", "con control, Ana escribe antes";
+    KEY_LOCK: "with a lock on the key", "con un bloqueo de la clave";
     FRESH_KEY: "a new key for each try", "una clave nueva en cada intento";
     STABLE_KEY: "the same key for each try", "la misma clave en cada intento";
-    CONDITION: "condition in the update", "condición en el UPDATE";
+    CONDITION: "Ana, with the condition", "Ana, con la condición";
+    BEN_LOCKS: "Ben, with the lock", "Ben, con el bloqueo";
+    RECONNECTED: "the nodes reconnect", "los nodos se reconectan";
+    BEN_AGAIN: "Ben tries again", "Ben lo intenta otra vez";
     ONE_BY_ONE: "seats locked one by one, in opposite order", "asientos bloqueados uno por uno, en orden contrario";
     TOGETHER: "both seats locked in one request", "los dos asientos bloqueados en una petición";
     LOCK_EACH: "one lock for each event", "un bloqueo por evento";
     LOCK_ALL: "one lock for all events", "un bloqueo para todos los eventos";
     CRASHED: "checkout dies", "checkout muere";
-    CONTINUED: "another instance has continued", "otra instancia continuó la compra";
+    CONTINUED: "later", "después";
     TRIES_AGAIN: "Ana tries again", "Ana lo intenta otra vez";
     SESSION: "session of", "sesión de";
     // answers and steps
@@ -84,11 +97,18 @@ words! {
     READS: "reads", "lee";
     WRITES: "writes", "escribe";
     NODE: "node", "el nodo";
+    NOTHING: "nothing", "nada";
+    TOKEN: "the token", "el token";
+    VERSION: "the version", "la versión";
     // sentences of single labs
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
+    BEFORE_RECONNECTING: "Look at the log on the page: the last entries of the isolated node stay hollow. Press Enter to reconnect it.",
+        "Mira el registro en la página: las últimas entradas del nodo aislado siguen huecas. Pulsa Enter para reconectarlo.";
+    AFTER_RECONNECTING: "The entries of the new leader replace them. Press Enter for the answer.",
+        "Las entradas del líder nuevo las reemplazan. Pulsa Enter para ver la respuesta.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
-    GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. For the version with etcd, see \"Go further\" on the page.",
+    GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in docs/workshop/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en docs/workshop/es/lab-11.md.";
 }

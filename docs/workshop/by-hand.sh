@@ -1,0 +1,62 @@
+# shellcheck shell=bash
+# The functions of the labs' "By hand" blocks. Each block runs in ( ), so an error ends the block and not your shell.
+set -eo pipefail
+shop=${LAB_TARGET:-http://127.0.0.1:8080}
+shop=${shop%/} token=${PRESENTER_TOKEN-}
+
+send() { # send URL [OPTIONS]: curl with JSON and the token; other users could read a token in an argument
+  curl -s --noproxy '*' --max-time 40 -H 'Content-Type: application/json' -H @<(echo "Authorization: Bearer $token") "$@"
+}
+must() { # must URL [OPTIONS]: puts the answer into $answer, or prints the error and stops
+  answer=$(send -S --fail-with-body "$@") && return
+  echo "$answer" >&2
+  case $answer in *unauthorized*) echo "Set PRESENTER_TOKEN and LOCK_CLIENT_TOKEN as the shop has them." >&2 ;; esac
+  exit 1
+}
+try() { # try LABEL URL [OPTIONS]: prints the status and the time of a request that may be refused
+  send -o /dev/null -w "$1: %{http_code}, %{time_total} s\n" "${@:2}" || true
+}
+field() { # field NAME [N]: the first value of this name in $answer, or the Nth
+  grep -oE "\"$1\":(\"[^\"]*\"|[0-9]+)" <<<"$answer" | sed -n "${2:-1}p" | cut -d: -f2- | tr -d '"'
+}
+random_id() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
+
+new_event() { # new_event SEATS: puts its id into $event
+  event=lab-$(random_id) key=$(random_id)
+  must "$shop/v1/events" \
+    -d '{"id": "'"$event"'", "name": "Gala", "capacity": '"$1"', "price": {"amount_minor": 4900, "currency": "EUR"}}'
+}
+buy() { # buy BUYER [OPTIONS]: one ticket of $event; the same buyer again is the same purchase
+  try "$1" "$shop/v1/purchases" -H "Idempotency-Key: $key" "${@:2}" \
+    -d '{"buyer": "'"$1"'", "items": [{"event_id": "'"$event"'", "quantity": 1}], "card": "'"${card:-card_ok}"'"}'
+}
+audit() { # audit LABEL: waits until the purchases of $event have ended, and counts
+  must "$shop/v1/audit/$event?wait=20s"
+  echo "$1: sold $(field sold), double_charged $(field double_charged)"
+}
+round() { # round STRATEGY SEATS BUYERS: the shop sends all buyers at the same moment
+  must "$shop/v1/rounds" \
+    -d '{"strategy": "'"$1"'", "charge_strategy": "unique", "capacity": '"$2"', "buyers": '"$3"', "retry_storm": false}'
+  while [ "$(field status)" = running ]; do sleep 0.5; must "$shop/v1/rounds/$(field id)"; done
+  echo "$1: $(field reason || field detail)"
+}
+
+find_leader() { # puts the number of the lock cluster's leader into $leader, and its URL into $node
+  must "$shop/v1/cluster"
+  leader=$(field leader) || { echo "The lock cluster has no leader. Try again." >&2; exit 1; }
+  node=$(field client_url "$leader")
+}
+isolate() { # isolate NODE: until reconnect, or until the block ends
+  trap reconnect EXIT
+  must "$shop/v1/faults/raft.peer/$1" -X PUT -d '{"effect": "error=503"}'
+}
+reconnect() { for id in 1 2 3; do must "$shop/v1/faults/raft.peer/$id" -X DELETE; done; }
+
+open_session() { # open_session ID MILLISECONDS
+  token=${LOCK_CLIENT_TOKEN-} must "$node/v1/sessions/$1" -X PUT -d '{"ttl_ms": '"$2"'}'
+}
+lock() { # lock LABEL SESSION NUMBER NAME MILLISECONDS: the Nth request of a session, which waits this long at most
+  token=${LOCK_CLIENT_TOKEN-} try "$1" "$node/v1/sessions/$2/acquisitions" \
+    -d '{"acquire_id": '"$3"', "names": ["'"$4"'"], "wait_ms": '"$5"'}'
+}
+close_session() { token=${LOCK_CLIENT_TOKEN-} must "$node/v1/sessions/$1" -X DELETE; }

@@ -1,0 +1,94 @@
+//! The "By hand" blocks, in bash, against a shop that requires tokens. Both languages have the same commands.
+
+use std::path::Path;
+
+use tokio::process::Command;
+
+use super::{TOKENS, guarded_shop, lab};
+use crate::support::AllInOne;
+
+/// Each lab, and what its block prints. The last two disturb the lock cluster.
+const BLOCKS: [(&str, &[&str]); 12] = [
+    ("1", &["none: sold ", "raft: sold 10 of 10"]),
+    ("2", &["instances 1: held 10\n", "instances 2: held "]),
+    ("3", &["process: sold ", "raft: sold 10 of 10"]),
+    ("8", &["raft-early: sold ", "raft: sold 10 of 10"]),
+    ("12", &["none: sold 2, double_charged 1", "raft: sold 1, double_charged 0"]),
+    ("6", &["fresh: sold 1, double_charged 1", "stable: sold 1, double_charged 0"]),
+    ("9", &["ana A: 201", "ben B: 201", "ana B: 503", "ben A: 503", "raft-global 4: 201"]),
+    ("10", &["ana: 000", "ana: 201", "total: sold 1, double_charged 0"]),
+    ("11", &["ana: 201", "ben: 201"]),
+    (
+        "5",
+        &[
+            "raft-unfenced, ben with delay=0s: sold 2",
+            "raft-unfenced, ben with delay=7s: sold 2",
+            "raft, ben with delay=0s: sold 1",
+            "raft, ben with delay=7s: sold 1",
+        ],
+    ),
+    ("4", &["eva: 201"]),
+    ("7", &["ana: 201", "ben: 000", "total: sold "]),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them() {
+    if Command::new("bash")
+        .args(["-c", "curl --fail-with-body --version"])
+        .output()
+        .await
+        .ok()
+        .is_none_or(|run| !run.status.success())
+    {
+        return testkit::skip("bash and curl 7.76 or newer: apt install curl");
+    }
+    let (shop, url) = guarded_shop().await;
+    for (number, lines) in BLOCKS {
+        // The shop has the results of the blocks before this one. None of them may be printed.
+        let refused = block(number, &shop, &url).output().await.unwrap();
+        let errors = String::from_utf8_lossy(&refused.stderr);
+        assert!(
+            errors.contains("401") && errors.contains("Set PRESENTER_TOKEN"),
+            "lab {number}: {refused:?}"
+        );
+        assert!(!refused.status.success() && refused.stdout.is_empty(), "lab {number}: {refused:?}");
+
+        let run = block(number, &shop, &url).envs(TOKENS).output().await.unwrap();
+        let said = String::from_utf8_lossy(&run.stdout);
+        eprintln!("lab {number}:\n{said}{}", String::from_utf8_lossy(&run.stderr));
+        assert!(
+            run.status.success() && lines.iter().all(|line| said.contains(line)),
+            "lab {number}: {run:?}"
+        );
+    }
+    shop.stop().await;
+}
+
+/// Returns the commands that a lab prints, with the ports and the folder of this shop in place of the usual ones.
+fn block(number: &str, shop: &AllInOne, url: &str) -> Command {
+    let ports = shop.door.ports();
+    let mut script = String::from_utf8(lab(&[number, "--commands"]).stdout)
+        .unwrap()
+        .replace(":8201", &format!(":{}", ports.inventory[0]))
+        .replace(":8202", &format!(":{}", ports.inventory[1]))
+        .replace(".last-ticket", shop.data_dir().to_str().unwrap());
+    if script.contains(":8103") {
+        script = script.replace(":8103", &format!(":{}", testkit::free_ports(1)[0]));
+    }
+    let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &script]).env_clear().env("LAB_TARGET", url).current_dir(shop.data_dir());
+    bash.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
+    // For the checkout instance of lab 10.
+    for (name, ports) in [
+        ("INVENTORY_URLS", &ports.inventory[..]),
+        ("BILLING_URLS", &ports.billing),
+        ("LOCK_URLS", &ports.lock_clients),
+    ] {
+        bash.env(
+            name,
+            ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(","),
+        );
+    }
+    bash
+}

@@ -1,0 +1,201 @@
+//! The labs of the workshop, as a learner runs them: each must show its effect.
+
+mod by_hand;
+mod stopped;
+
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use reqwest::Method;
+use service_kit::Secret;
+
+use crate::support::AllInOne;
+
+/// The variables of a learner who has the tokens of [`guarded_shop`].
+const TOKENS: [(&str, &str); 2] = [
+    ("PRESENTER_TOKEN", "the-token-of-the-presenter"),
+    ("LOCK_CLIENT_TOKEN", "the-token-of-the-lock-clients"),
+];
+
+/// Returns a shop that requires both tokens, and its URL.
+async fn guarded_shop() -> (AllInOne, String) {
+    let shop = AllInOne::with(|config| {
+        [config.presenter.presenter_token, config.lock_token] = TOKENS.map(|(_, token)| Secret::new(token));
+    })
+    .await;
+    let url = format!("http://127.0.0.1:{}", shop.door.ports().front_door);
+    (shop, url)
+}
+
+fn command(args: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.arg("lab").args(args).envs(TOKENS).env_remove("CARGO_PKG_NAME");
+    command
+}
+
+fn lab(args: &[&str]) -> Output {
+    command(args).output().unwrap()
+}
+
+/// Runs a lab, and returns what it printed, with one space between the words.
+#[track_caller]
+fn shows_its_effect(args: &[&str]) -> String {
+    let run = lab(&[args, &["--no-pause"]].concat());
+    let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
+    eprintln!("{said}\n{errors}");
+    assert_eq!(run.status.code(), Some(0));
+    said.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Reads the stream of the page until it has this text.
+async fn page_receives(shop: &AllInOne, text: &str) {
+    let mut stream = shop.door.request(Method::GET, "/v1/stream").send().await.unwrap();
+    let mut received = Vec::new();
+    let reading = async {
+        while !String::from_utf8_lossy(&received).contains(text) {
+            received.extend(stream.chunk().await.unwrap().unwrap());
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), reading).await.expect(text);
+}
+
+#[test]
+fn lab_1_sells_seats_twice_without_a_lock() {
+    let said = shows_its_effect(&["1", "--guess", "1"]);
+    let sold = said.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
+    let right = if sold.parse::<u32>().unwrap() > 20 { "3: more than 20" } else { "2: 11 to 20" };
+    assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
+    assert!(said.contains("4 of 6 orders sell the seat twice"));
+    assert!(said.contains("last-ticket lab 2"), "the next lab is named");
+}
+
+#[test]
+fn lab_2_needs_more_than_a_mutex_with_two_instances() {
+    let said = shows_its_effect(&["2", "--lang", "es", "--guess", "3"]);
+    assert!(said.contains("No acertaste. La respuesta correcta es la 2: 10 con una, más de 10 con dos."));
+    assert!(said.contains("last-ticket lab 3 --lang es"), "the next lab has the same language");
+}
+
+#[test]
+fn lab_3_sells_every_seat_once_with_a_shared_lock() {
+    assert!(shows_its_effect(&["3"]).contains(": 10 seats, and "));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader() {
+    let (shop, url) = guarded_shop().await;
+    let lab = tokio::task::spawn_blocking(move || shows_its_effect(&["4", "--target", &url]));
+    page_receives(&shop, r#""shows_log":true"#).await;
+    assert!(lab.await.unwrap().contains("The right answer is 2: a short wait, and then a ticket."));
+    page_receives(&shop, r#""shows_log":false"#).await;
+    shop.stop().await;
+}
+
+#[test]
+fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
+    let said = shows_its_effect(&["5"]);
+    assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
+    assert!(said.contains("checked, Ben writes first sold out ticket the token"));
+    assert!(said.contains("checked, Ana writes first ticket sold out the version"));
+    assert!(said.contains("The right answer is 3: both.") && said.ends_with("lab 12"));
+}
+
+#[test]
+fn lab_6_charges_twice_without_a_stable_key() {
+    assert!(
+        shows_its_effect(&["6", "--guess", "2"]).contains("Your guess was right. The answer is 2: 98 €.")
+    );
+}
+
+#[test]
+fn lab_7_sells_without_a_lock_cluster_and_completes_the_unanswered_purchase_later() {
+    let said = shows_its_effect(&["7"]);
+    assert!(said.contains("no answer 1 the nodes reconnect 2 Ben tries again ticket 2"));
+    assert!(said.contains("The right answer is 3: only the one with the condition."));
+}
+
+#[test]
+fn lab_8_oversells_if_the_lock_is_released_before_the_write() {
+    assert!(shows_its_effect(&["8", "--guess", "1"]).contains("Your guess was wrong."));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
+    let (shop, url) = guarded_shop().await;
+    let refused = command(&["9", "--target", &url]).env_remove("LOCK_CLIENT_TOKEN").output().unwrap();
+    assert_eq!(refused.status.code(), Some(3));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("LOCK_CLIENT_TOKEN"), "{refused:?}");
+    assert!(shows_its_effect(&["9", "--target", &url]).contains("The right answer is 3: neither"));
+    shop.stop().await;
+}
+
+#[test]
+fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
+    assert!(shows_its_effect(&["10"]).contains("The right answer is 3: another checkout instance."));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
+    let (shop, url) = guarded_shop().await;
+    let said = shows_its_effect(&["11", "--target", &url]);
+    assert!(said.contains("The right answer is 2: until the session") && !said.contains("Next:"));
+    shop.stop().await;
+}
+
+#[test]
+fn lab_12_charges_a_double_click_twice_without_the_lock_and_leads_to_lab_6() {
+    let said = shows_its_effect(&["12"]);
+    assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the key 1 × 49.00 EUR 1"));
+    assert!(said.contains("The right answer is 2: 98 €.") && said.ends_with("Next: last-ticket lab 6"));
+}
+
+#[test]
+fn a_guess_that_the_lab_does_not_offer_is_refused_before_anything_starts() {
+    for guess in ["0", "4"] {
+        let run = lab(&["1", "--guess", guess]);
+        assert_eq!((run.status.code(), run.stdout.len()), (Some(3), 0));
+        assert!(String::from_utf8_lossy(&run.stderr).contains("a number from 1 to 3"));
+    }
+}
+
+#[test]
+fn under_cargo_run_the_next_command_also_uses_cargo() {
+    let list = command(&[]).env("CARGO_PKG_NAME", "last-ticket").output().unwrap();
+    assert!(String::from_utf8_lossy(&list.stdout).contains("Start with: cargo run "));
+}
+
+#[test]
+fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
+    for number in ["0", "13", "race"] {
+        let run = lab(&[number]);
+        assert_eq!(run.status.code(), Some(3), "{number}");
+        let said = String::from_utf8_lossy(&run.stderr);
+        assert!(
+            said.contains(&format!("there is no lab {number}. `last-ticket lab` lists all labs")),
+            "{said}"
+        );
+    }
+    let list = lab(&[]);
+    assert_eq!(list.status.code(), Some(0));
+    assert!(String::from_utf8_lossy(&list.stdout).contains(" 12  "));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_page_of_the_target_shows_the_result() {
+    let suite = AllInOne::on_sqlite().await;
+    let target = format!("127.0.0.1:{}", suite.door.ports().front_door);
+    tokio::task::spawn_blocking(move || shows_its_effect(&["6", "--target", &target])).await.unwrap();
+    page_receives(&suite, r#"["the same key for each try","ticket","1 × 49.00 EUR"]"#).await;
+    page_receives(&suite, "The right answer is 2: 98 €.").await;
+    suite.stop().await;
+}
+
+#[test]
+fn a_lab_without_an_answer_of_its_target_says_so() {
+    let port = testkit::free_ports(1)[0];
+    let run = lab(&["1", "--no-pause", "--target", &format!("http://me:hunter2@127.0.0.1:{port}")]);
+    assert_eq!(run.status.code(), Some(3));
+    let said = String::from_utf8_lossy(&run.stderr);
+    assert!(said.contains("no shop answers there"), "{said}");
+    assert!(!said.contains("hunter2") && !String::from_utf8_lossy(&run.stdout).contains("hunter2"), "{said}");
+}

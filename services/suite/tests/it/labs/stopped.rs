@@ -1,0 +1,75 @@
+//! A lab that is stopped in the middle reports no success, and leaves no shop, no program and no fault behind.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
+use std::time::Duration;
+
+use testkit::{Program, eventually};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use super::{command, guarded_shop};
+
+const SOON: Duration = Duration::from_secs(40);
+/// A `go` that keeps lab 11 waiting. Like the real one, it starts another program.
+const SLOW_GO: &str = "#!/bin/sh\nsleep 60 &\necho go is running\nwait\n";
+
+/// Stops lab 11 while it has a shop and other programs. Returns its exit code, and how many temporary files remain.
+async fn stop_with(signal: &str) -> (Option<i32>, usize) {
+    let (programs, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let go = programs.path().join("go");
+    fs::write(&go, SLOW_GO).unwrap();
+    fs::set_permissions(&go, Permissions::from_mode(0o755)).unwrap();
+    let mut lab = Command::from(command(&["11", "--no-pause"]))
+        .env("PATH", format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap()))
+        .env("TMPDIR", temporary.path())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let (mut output, mut said) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
+    while !said.contains("go is running") {
+        assert_ne!(timeout(SOON, output.read_line(&mut said)).await.unwrap().unwrap(), 0, "{said}");
+    }
+    let shop = said.split("http://").nth(1).unwrap().split('/').next().unwrap().to_owned();
+    TcpStream::connect(&shop).await.expect("the shop runs");
+
+    let kill = Command::new("kill").args(["-s", signal, &lab.id().unwrap().to_string()]).status();
+    assert!(kill.await.unwrap().success());
+    let status = timeout(SOON, lab.wait()).await.expect("the lab ends").unwrap();
+    // The programs have inherited the pipe, so it ends with the last of them.
+    timeout(SOON, output.read_to_string(&mut said)).await.expect("the programs of the lab end").unwrap();
+    TcpStream::connect(&shop).await.expect_err("the shop has ended");
+    assert!(!said.contains("The right answer"), "{said}");
+    (status.code(), fs::read_dir(temporary.path()).unwrap().count())
+}
+
+#[tokio::test]
+async fn sigkill_leaves_no_shop_and_no_program() {
+    assert_eq!(stop_with("KILL").await.0, None);
+}
+
+#[tokio::test]
+async fn sigterm_also_leaves_no_files() {
+    assert_eq!(stop_with("TERM").await, (Some(3), 0));
+}
+
+#[tokio::test]
+async fn ctrl_c_also_leaves_no_files() {
+    assert_eq!(stop_with("INT").await, (Some(3), 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
+    let (shop, url) = guarded_shop().await;
+    let is_isolated = async || shop.door.get("/v1/faults").await.body.to_string().contains("error=503");
+    assert!(!is_isolated().await);
+    let mut lab = Program::spawn("lab", command(&["4", "--target", &url]).into()).unwrap();
+    eventually(SOON, "an isolated node", async || is_isolated().await.then_some(())).await;
+    assert_eq!(lab.interrupt(SOON).await.code(), Some(3));
+    assert!(!is_isolated().await);
+    shop.stop().await;
+}
