@@ -1,14 +1,17 @@
-// Runs a task while it holds a lock in etcd.
+// Runs a task while it holds a lock in etcd, at 127.0.0.1:2379 or at ETCD_URLS.
 //
-//	go mod init lock && go mod tidy
+//	go mod tidy
 //	go run .
 //
-// Press Ctrl-C while the task runs, and start the program again. It waits for a minute.
+// Press Ctrl-C while the task runs, and start the program again. It waits for about a minute.
 package main
 
 import (
+	"cmp"
 	"context"
 	"log"
+	"os"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -17,11 +20,19 @@ import (
 
 func main() {
 	log.SetFlags(log.Ltime)
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"127.0.0.1:2379"}, DialTimeout: 5 * time.Second})
+	urls := cmp.Or(os.Getenv("ETCD_URLS"), "http://127.0.0.1:2379")
+	client, err := clientv3.NewFromURLs(strings.Split(urls, ","))
 	if err != nil {
 		log.Fatal("cannot connect to etcd: ", err)
 	}
 	defer client.Close()
+
+	// The client connects in the background. Without etcd, a call that has no time limit waits for ever.
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if _, err := client.MemberList(ctx); err != nil {
+		log.Fatal("no answer (is etcd running?): ", err)
+	}
 
 	// Without concurrency.WithTTL(5), the session outlives this program by 60 seconds.
 	session, err := concurrency.NewSession(client)
