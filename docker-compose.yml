@@ -277,6 +277,7 @@ services:
     environment:
       ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd:2379
+      NO_PROXY: "*" # etcd passes JSON requests on to its own gRPC port, and would use a proxy for that
     healthcheck:
       <<: *healthcheck
       test: ["CMD", "etcdctl", "endpoint", "health"]

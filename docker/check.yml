@@ -9,8 +9,6 @@ x-behind-proxy: &behind-proxy
     https_proxy: *closed
     ALL_PROXY: *closed
     all_proxy: *closed
-    NO_PROXY: ""
-    no_proxy: ""
 
 services:
   boxoffice: *behind-proxy
