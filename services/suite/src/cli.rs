@@ -19,8 +19,8 @@ use crate::welcome::{self, Invitation, random_secret};
 /// cluster of three lock nodes, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
 /// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data.
 ///
-/// `last-ticket lab` lists the labs of the workshop. Each other command starts one instance of one service;
-/// `docker-compose.yml` shows how they fit together.
+/// `last-ticket lab` lists the labs of the workshop, and `last-ticket exercise` its exercises. Each other command
+/// starts one instance of one service; `docker-compose.yml` shows how they fit together.
 #[derive(Debug, clap::Parser)]
 #[command(name = "last-ticket", version, propagate_version = true, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
@@ -49,11 +49,13 @@ pub(crate) fn arguments() -> Vec<OsString> {
     args
 }
 
-/// A lab, or one service.
+/// A lab, an exercise, or one service.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Run a lab of the workshop: a race condition, without and with protection
     Lab(LabArgs),
+    /// Fix a race in your own program, in any language; a judge tries the orders of its calls
+    Exercise(exercises::ExerciseArgs),
     /// One service.
     #[command(flatten)]
     Service(Service),

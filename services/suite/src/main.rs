@@ -39,6 +39,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
     limits::raise_nofile();
     match args.command {
         Some(Command::Lab(args)) => return Ok(lab::run(args).await),
+        Some(Command::Exercise(args)) => return Ok(exercises::run(args).await),
         Some(Command::Service(service)) => service.run(shutdown::on_signal()?).await?,
         Some(Command::Completions { shell }) => {
             clap_complete::generate(shell, &mut cli::Args::command(), "last-ticket", &mut std::io::stdout());

@@ -34,6 +34,7 @@ mod api_document;
 mod bad_input;
 mod carts;
 mod crash;
+mod exercise;
 mod keys;
 mod labs;
 mod last_ticket;

@@ -1,0 +1,17 @@
+# en: shop.py describes all calls.
+# es: shop.py describe todas las llamadas.
+import shop
+
+
+def buy() -> None:
+    # en: The shop refuses a write with an old token. Then begin again, with a new token.
+    # es: La tienda rechaza una escritura con un token antiguo. Entonces se repite con un token nuevo.
+    done = False
+    while not done:
+        token = shop.lock("gala")
+        stock = shop.read()
+        done = stock.seats == 0 or shop.write(stock.seats - 1, token=token)
+        shop.unlock("gala")
+
+
+buy()

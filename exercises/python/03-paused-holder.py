@@ -1,0 +1,14 @@
+# en: shop.py describes all calls.
+# es: shop.py describe todas las llamadas.
+import shop
+
+
+def buy() -> None:
+    shop.lock("gala")
+    stock = shop.read()
+    if stock.seats > 0:
+        shop.write(stock.seats - 1)
+    shop.unlock("gala")
+
+
+buy()

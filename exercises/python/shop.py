@@ -1,0 +1,95 @@
+# en: The calls of the shop. You do not need to change this file.
+# es: Las llamadas de la tienda. No necesitas cambiar este archivo.
+from __future__ import annotations
+
+import json
+import os
+import socket
+import sys
+from typing import NamedTuple
+
+if "SHOP_URL" not in os.environ:
+    sys.exit(f"Run it with / Ejecútalo con: last-ticket exercise N -- python3 {sys.argv[0]}")
+
+BUYER = os.environ["BUYER"]
+PURCHASE = os.environ["PURCHASE"]
+EVENTS = os.environ["EVENTS"].split()
+
+
+class Stock(NamedTuple):
+    seats: int
+    version: int
+
+
+# en: Reads the stock. With a token, the shop refuses writes with a lower token from now on.
+# es: Lee el inventario. Con un token, la tienda rechaza desde ahora las escrituras con un token menor.
+def read(event: str | None = None, *, token: int | None = None) -> Stock:
+    return Stock(**call("GET", "stock", event=event, token=token))
+
+
+# en: Stores the number of free seats and sells one ticket. Returns whether the shop accepted the write.
+# en: It refuses a token that is lower than one it has seen, and a version that is not the current one.
+# es: Guarda el número de asientos libres y vende un boleto. Devuelve si la tienda aceptó la escritura.
+# es: Rechaza un token menor que otro que ya vio, y una versión que no es la actual.
+def write(
+    seats: int, *, event: str | None = None, token: int | None = None, version: int | None = None, tickets: int = 1
+) -> bool:
+    return "ok" in call("POST", "stock", seats=seats, event=event, token=token, version=version, tickets=tickets)
+
+
+# en: Waits for the lock, and returns its fencing token.
+# es: Espera el bloqueo y devuelve su fencing token.
+def lock(*names: str) -> int:
+    return call("POST", "lock", name=names)["token"]
+
+
+# en: Returns the token, or None if the lock is busy.
+# es: Devuelve el token, o None si el bloqueo está ocupado.
+def try_lock(*names: str) -> int | None:
+    return call("POST", "lock", name=names, wait=False).get("token")
+
+
+# en: Returns whether this copy holds the lock at this moment.
+# es: Devuelve si esta copia tiene el bloqueo en este momento.
+def holds(name: str) -> bool:
+    return bool(call("GET", "lock", name=name)["held"])
+
+
+# en: Releases the lock. Does nothing if it has expired.
+# es: Libera el bloqueo. No hace nada si ya caducó.
+def unlock(*names: str) -> None:
+    call("POST", "unlock", name=names)
+
+
+# en: Returns whether a payment is recorded for this purchase.
+# es: Devuelve si hay un pago registrado para esta compra.
+def is_paid() -> bool:
+    return bool(call("GET", "payment")["paid"])
+
+
+# en: Records the payment, and returns whether the record is new.
+# es: Registra el pago y devuelve si el registro es nuevo.
+def record_payment() -> bool:
+    return bool(call("POST", "payment")["created"])
+
+
+# en: Charges the card, but only once for each key. Returns whether a reply came.
+# en: Without a reply, the card may or may not be charged.
+# es: Cobra a la tarjeta, pero solo una vez por clave. Devuelve si llegó una respuesta.
+# es: Sin respuesta, puede que se haya cobrado o puede que no.
+def charge(key: str | None = None) -> bool:
+    return "ok" in call("POST", "charge", key=key)
+
+
+# en: Sends one HTTP request. The judge starts the program many times, and a plain socket loads fastest.
+# es: Envía una petición HTTP. El juez inicia el programa muchas veces, y un socket carga más rápido.
+def call(method: str, path: str, **parameters: object) -> dict[str, int]:
+    _, _, address, base = os.environ["SHOP_URL"].split("/")
+    host, port = address.split(":")
+    body = json.dumps(parameters, default=str)
+    request = f"{method} /{base}/{path} HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+    with socket.socket() as connection:
+        connection.connect((host, int(port)))
+        connection.sendall(request.encode())
+        reply = connection.makefile("rb").read()
+    return dict(json.loads(reply.partition(b"\r\n\r\n")[2]))

@@ -1,0 +1,14 @@
+// en: shop.rs describes all calls.
+// es: shop.rs describe todas las llamadas.
+mod shop;
+
+fn main() {
+    // en: The other buyer waits here until this one has written.
+    // es: El otro comprador espera aquí hasta que este haya escrito.
+    shop::lock("gala");
+    let stock = shop::read("gala", &[]);
+    if stock.seats > 0 {
+        shop::write("gala", stock.seats - 1, &[]);
+    }
+    shop::unlock("gala");
+}

@@ -1,0 +1,10 @@
+// en: shop.rs describes all calls.
+// es: shop.rs describe todas las llamadas.
+mod shop;
+
+fn main() {
+    let stock = shop::read("gala", &[]);
+    if stock.seats > 0 {
+        shop::write("gala", stock.seats - 1, &[]);
+    }
+}

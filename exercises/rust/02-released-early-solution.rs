@@ -1,0 +1,14 @@
+// en: shop.rs describes all calls.
+// es: shop.rs describe todas las llamadas.
+mod shop;
+
+fn main() {
+    // en: One lock covers the read, the decision and the write.
+    // es: Un solo bloqueo cubre la lectura, la decisión y la escritura.
+    shop::lock("gala");
+    let stock = shop::read("gala", &[]);
+    if stock.seats > 0 {
+        shop::write("gala", stock.seats - 1, &[]);
+    }
+    shop::unlock("gala");
+}

@@ -1,0 +1,16 @@
+// en: shop.rs describes all calls.
+// es: shop.rs describe todas las llamadas.
+mod shop;
+
+fn main() {
+    // en: The shop refuses a write with an old token. Then begin again, with a new token.
+    // es: La tienda rechaza una escritura con un token antiguo. Entonces se repite con un token nuevo.
+    let mut done = false;
+    while !done {
+        let token = shop::lock("gala");
+        let stock = shop::read("gala", &[]);
+        let checks = [shop::Token(token)];
+        done = stock.seats == 0 || shop::write("gala", stock.seats - 1, &checks);
+        shop::unlock("gala");
+    }
+}

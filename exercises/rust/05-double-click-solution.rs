@@ -1,0 +1,15 @@
+// en: shop.rs describes all calls.
+// es: shop.rs describe todas las llamadas.
+mod shop;
+
+fn main() {
+    // en: The second click waits for the lock, and then finds the payment.
+    // es: El segundo clic espera el bloqueo y luego encuentra el pago.
+    let purchase = shop::purchase();
+    shop::lock(&purchase);
+    if !shop::is_paid() {
+        shop::charge(None);
+        shop::record_payment();
+    }
+    shop::unlock(&purchase);
+}

@@ -1,0 +1,128 @@
+//! en: The calls of the shop. You do not need to change this file.
+//! es: Las llamadas de la tienda. No necesitas cambiar este archivo.
+#![allow(dead_code)]
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+pub use With::{Tickets, Token, Version};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Stock {
+    pub seats: i64,
+    pub version: i64,
+}
+
+/// en: What a read or a write can send. Example: `&[shop::Token(token), shop::Version(stock.version)]`.
+/// es: Lo que puede enviar una lectura o escritura. Ejemplo: `&[shop::Token(token), shop::Version(stock.version)]`.
+#[derive(Clone, Copy, Debug)]
+pub enum With {
+    Token(i64),
+    Version(i64),
+    Tickets(i64),
+}
+
+pub fn buyer() -> String {
+    variable("BUYER")
+}
+
+pub fn purchase() -> String {
+    variable("PURCHASE")
+}
+
+pub fn events() -> Vec<String> {
+    variable("EVENTS").split(' ').map(String::from).collect()
+}
+
+/// en: Reads the stock. With a token, the shop refuses writes with a lower token from now on.
+/// es: Lee el inventario. Con un token, la tienda rechaza desde ahora las escrituras con un token menor.
+pub fn read(event: &str, with: &[With]) -> Stock {
+    let reply = call("GET", &stock_path(event, with));
+    Stock { seats: number(&reply, "seats").expect(&reply), version: number(&reply, "version").expect(&reply) }
+}
+
+/// en: Stores the number of free seats and sells one ticket. Returns whether the shop accepted the write.
+/// en: It refuses a token that is lower than one it has seen, and a version that is not the current one.
+/// es: Guarda el número de asientos libres y vende un boleto. Devuelve si la tienda aceptó la escritura.
+/// es: Rechaza un token menor que otro que ya vio, y una versión que no es la actual.
+pub fn write(event: &str, seats: i64, with: &[With]) -> bool {
+    call("POST", &format!("{}&seats={seats}", stock_path(event, with))).contains("true")
+}
+
+/// en: Waits for the lock, and returns its fencing token.
+/// es: Espera el bloqueo y devuelve su fencing token.
+pub fn lock(name: &str) -> i64 {
+    let reply = call("POST", &format!("lock?name={}", encode(name)));
+    number(&reply, "token").expect(&reply)
+}
+
+/// en: Returns the token, or None if the lock is busy.
+/// es: Devuelve el token, o None si el bloqueo está ocupado.
+pub fn try_lock(name: &str) -> Option<i64> {
+    number(&call("POST", &format!("lock?wait=false&name={}", encode(name))), "token")
+}
+
+/// en: Returns whether this copy holds the lock at this moment.
+/// es: Devuelve si esta copia tiene el bloqueo en este momento.
+pub fn holds(name: &str) -> bool {
+    call("GET", &format!("lock?name={}", encode(name))).contains("true")
+}
+
+/// en: Releases the lock. Does nothing if it has expired.
+/// es: Libera el bloqueo. No hace nada si ya caducó.
+pub fn unlock(name: &str) {
+    call("POST", &format!("unlock?name={}", encode(name)));
+}
+
+/// en: Returns whether a payment is recorded for this purchase.
+/// es: Devuelve si hay un pago registrado para esta compra.
+pub fn is_paid() -> bool {
+    call("GET", "payment").contains("true")
+}
+
+/// en: Records the payment, and returns whether the record is new.
+/// es: Registra el pago y devuelve si el registro es nuevo.
+pub fn record_payment() -> bool {
+    call("POST", "payment").contains("true")
+}
+
+/// en: Charges the card, but only once for each key. Returns whether a reply came.
+/// en: Without a reply, the card may or may not be charged.
+/// es: Cobra a la tarjeta, pero solo una vez por clave. Devuelve si llegó una respuesta.
+/// es: Sin respuesta, puede que se haya cobrado o puede que no.
+pub fn charge(key: Option<&str>) -> bool {
+    let query = key.map(|key| format!("?key={}", encode(key))).unwrap_or_default();
+    call("POST", &format!("charge{query}")).contains("true")
+}
+
+/// en: Sends one HTTP request, and returns the JSON object of the reply.
+/// es: Envía una petición HTTP y devuelve el objeto JSON de la respuesta.
+pub fn call(method: &str, path: &str) -> String {
+    let url = variable("SHOP_URL");
+    let (address, base) = url.trim_start_matches("http://").split_once('/').expect(&url);
+    let mut connection = TcpStream::connect(address).expect(&url);
+    connection.write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n\r\n").as_bytes()).expect(&url);
+    let mut reply = String::new();
+    connection.read_to_string(&mut reply).expect(&url);
+    reply.split_once("\r\n\r\n").expect(&reply).1.to_string()
+}
+
+fn stock_path(event: &str, with: &[With]) -> String {
+    with.iter().fold(format!("stock?event={}", encode(event)), |path, with| match with {
+        Token(token) => format!("{path}&token={token}"),
+        Version(version) => format!("{path}&version={version}"),
+        Tickets(tickets) => format!("{path}&tickets={tickets}"),
+    })
+}
+
+fn number(json: &str, field: &str) -> Option<i64> {
+    json.split_once(&format!("\"{field}\":"))?.1.split([',', '}']).next()?.parse().ok()
+}
+
+fn encode(text: &str) -> String {
+    text.bytes().map(|byte| format!("%{byte:02X}")).collect()
+}
+
+fn variable(name: &str) -> String {
+    std::env::var(name).expect("Run it with / Ejecútalo con: last-ticket exercise N -- cargo run -q --bin …")
+}

@@ -1,0 +1,98 @@
+//! Judges a program once or after each change, shows the progress, and stops at a signal.
+
+use std::convert::Infallible;
+use std::io;
+use std::time::Duration;
+
+use futures::future::select_all;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::lang::{Lang, tr};
+use super::report::Report;
+use super::watch::Sources;
+use super::{could_not_run, note, say};
+use crate::catalogue::Exercise;
+use crate::judge::Judge;
+use crate::program::Program;
+use crate::program::orphans::Orphans;
+
+/// Returns the exit status of the latest verdict.
+pub(super) async fn run(
+    exercise: &Exercise,
+    program: &Program,
+    lang: Lang,
+    watch: bool,
+) -> Result<u8, String> {
+    // The copies have their own process groups, so the terminal's signals reach only the judge.
+    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
+    let signals: io::Result<Vec<_>> = kinds.into_iter().map(signal).collect();
+    let mut signals = signals.map_err(|error| error.to_string())?;
+    let mut stopped = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
+    loop {
+        let sources = watch.then(|| Sources::of(program));
+        let changed = async || match &sources {
+            Some(sources) => sources.changed().await,
+            None => std::future::pending().await,
+        };
+        let status = tokio::select! {
+            status = judge(exercise, program, lang) => status,
+            () = changed() => continue,
+            _ = &mut stopped => return Err(tr!(lang, "stopped before the verdict", "detenido antes del veredicto")),
+        };
+        if !watch {
+            return Ok(status);
+        }
+        say(&tr!(
+            lang,
+            "\nWaiting for a change. Ctrl-C stops.\n",
+            "\nEsperando un cambio. Ctrl-C termina.\n"
+        ));
+        tokio::select! {
+            () = changed() => {}
+            _ = &mut stopped => return Ok(status),
+        }
+    }
+}
+
+async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
+    let _orphans = Orphans::adopt();
+    let progress = ProgressBar::new_spinner()
+        .with_style(ProgressStyle::with_template("{spinner} {msg} {pos}").expect("the template is valid"))
+        .with_message(tr!(
+            lang,
+            "Trying orders. Runs of your program:",
+            "Probando órdenes. Ejecuciones de tu programa:"
+        ))
+        .with_finish(ProgressFinish::AndClear);
+    let verdict = tokio::select! {
+        verdict = Judge::new(exercise, program, &progress).verdict() => verdict,
+        never = show(&progress) => match never {},
+    };
+    drop(progress);
+    let report = Report { exercise, program, lang };
+    match verdict {
+        Ok(verdict) => {
+            say(&report.verdict(&verdict));
+            let outputs = verdict.failure.iter().flat_map(|failure| &failure.outputs);
+            for (who, output) in outputs.filter(|(_, output)| !output.is_empty()) {
+                note(&format!("\n{}", report.output(*who, output)));
+            }
+            verdict.failure.is_some().into()
+        }
+        Err(error) => could_not_run(lang, &report.error(&error)),
+    }
+}
+
+/// Turns the spinner. Without a terminal, prints a line from time to time.
+async fn show(progress: &ProgressBar) -> Infallible {
+    loop {
+        if progress.is_hidden() {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            note(&format!("{} {}", progress.message(), progress.position()));
+        } else {
+            progress.tick();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+}

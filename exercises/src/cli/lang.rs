@@ -1,0 +1,34 @@
+//! English and Spanish. Each message has both texts side by side, so none can be missing.
+
+/// The number of a language is its place in a [`Text`](crate::catalogue::Text).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Lang {
+    /// English
+    #[default]
+    En,
+    /// Español
+    Es,
+}
+
+impl Lang {
+    /// Returns the command that a learner types, with `arguments` and this language.
+    pub(super) fn command(self, arguments: impl std::fmt::Display) -> String {
+        tr!(self, "last-ticket exercise {arguments}", "last-ticket exercise {arguments} --lang es")
+    }
+}
+
+/// `format!` with an English and a Spanish text.
+macro_rules! tr {
+    ($lang:expr, $en:literal, $es:literal) => {
+        match $lang {
+            $crate::cli::lang::Lang::En => format!($en),
+            $crate::cli::lang::Lang::Es => format!($es),
+        }
+    };
+}
+pub(super) use tr;
+
+/// Returns the ending of a regular plural, which is the same in both languages.
+pub(super) fn plural(count: i32) -> &'static str {
+    if count == 1 { "" } else { "s" }
+}

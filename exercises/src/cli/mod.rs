@@ -1,0 +1,170 @@
+//! `last-ticket exercise`: lists the exercises, writes the starters, shows a task, or judges a program.
+
+mod check;
+mod lang;
+mod report;
+mod starters;
+mod table;
+mod watch;
+
+use std::ffi::OsString;
+use std::io::{Write as _, stderr, stdout};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::builder::FalseyValueParser;
+
+use crate::catalogue::{EXERCISES, Exercise};
+use crate::program::Program;
+use lang::{Lang, tr};
+use starters::Language;
+
+const COULD_NOT_RUN: u8 = 3;
+const TEXT_WIDTH: usize = 80;
+
+/// Fix a race in your own program, in any language; a judge tries the orders of its calls
+#[derive(Clone, Debug, clap::Parser)]
+#[command(
+    after_help = "Exit status: 0 solved, 1 not yet, 3 could not run.\nEn español: last-ticket exercise --lang es"
+)]
+pub struct ExerciseArgs {
+    /// Number of the exercise; `init` writes the starters into this folder; `calls` describes the HTTP calls
+    /// [default: lists all exercises]
+    #[arg(value_name = "N|init|calls")]
+    what: Option<String>,
+
+    /// Your program and its arguments, after `--` [default: prints the task]
+    #[arg(value_name = "COMMAND")]
+    command: Vec<OsString>,
+
+    /// Language of the texts
+    #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t)]
+    lang: Lang,
+
+    /// Programming language of starters and solutions [default: that of the starters in this folder, or python]
+    #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
+    language: Option<Language>,
+
+    /// Print a hint
+    #[arg(long, env = "EXERCISE_HINT", value_parser = FalseyValueParser::new())]
+    hint: bool,
+
+    /// Print a solution
+    #[arg(long, env = "EXERCISE_SOLUTION", value_parser = FalseyValueParser::new())]
+    solution: bool,
+
+    /// Judge again whenever you save a source file in this folder, or a file that the command names
+    #[arg(long, env = "EXERCISE_WATCH", value_parser = FalseyValueParser::new())]
+    watch: bool,
+
+    /// How long your program may take until its next call or its end; at most 1h
+    #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_parser = timeout, value_name = "TIME")]
+    timeout: Duration,
+}
+
+/// Runs the command. Returns the exit status: 0 solved, 1 not yet, 3 could not run.
+///
+/// Call it from `main` only: it handles the signals of the process, and ends all children that start while it judges.
+pub async fn run(args: ExerciseArgs) -> ExitCode {
+    ExitCode::from(dispatch(&args).await.unwrap_or_else(|reason| could_not_run(args.lang, &reason)))
+}
+
+async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
+    let lang = args.lang;
+    let language = args.language.unwrap_or_else(Language::of_this_folder);
+    let needs_number = args.hint || args.solution || args.watch;
+    match (args.what.as_deref(), args.command.as_slice()) {
+        (None, _) if !needs_number => say(&list(lang)),
+        (Some("init"), []) => starters::init(language, lang)?,
+        (Some("calls"), []) => say(crate::catalogue::CALLS[lang as usize].trim_end()),
+        (Some(what @ ("init" | "calls")), [extra, ..]) => {
+            let example = lang.command(if what == "init" { "init --language rust" } else { what });
+            return Err(tr!(
+                lang,
+                "unexpected {extra:?}. Example: {example}",
+                "sobra {extra:?}. Ejemplo: {example}"
+            ));
+        }
+        (number, _) => return open(find(number, language, lang)?, language, args).await,
+    }
+    Ok(0)
+}
+
+async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> Result<u8, String> {
+    let lang = args.lang;
+    if args.hint {
+        say(&textwrap::fill(exercise.hint[lang as usize], TEXT_WIDTH));
+    }
+    if args.solution {
+        say(starters::translate(exercise.solution[language as usize], lang).trim_end());
+    }
+    if let Some((name, rest)) = args.command.split_first() {
+        let program = Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout };
+        return check::run(exercise, &program, lang, args.watch).await;
+    }
+    if args.watch {
+        let example = language.check_command(exercise, lang).replace(" -- ", " --watch -- ");
+        return Err(tr!(
+            lang,
+            "--watch needs your command: {example}",
+            "--watch necesita tu comando: {example}"
+        ));
+    }
+    if !args.hint && !args.solution {
+        say(&starters::task(exercise, language, lang));
+    }
+    Ok(0)
+}
+
+fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {
+    let number = number.and_then(|text| text.trim().parse().ok());
+    EXERCISES.iter().find(|exercise| Some(exercise.number) == number).ok_or_else(|| {
+        let (last, example) = (EXERCISES.len(), language.check_command(&EXERCISES[0], lang));
+        tr!(
+            lang,
+            "name an exercise from 1 to {last}. Example: {example}",
+            "indica un ejercicio del 1 al {last}. Ejemplo: {example}"
+        )
+    })
+}
+
+fn list(lang: Lang) -> String {
+    let titles = EXERCISES.iter().map(|it| [format!("{:>3}", it.number), it.title[lang as usize].into()]);
+    let usage = [
+        (
+            "init --language python",
+            "",
+            ["writes the starters here (or: rust)", "escribe aquí los programas (o: rust)"],
+        ),
+        ("1", "", ["shows the task", "muestra la tarea"]),
+        ("1", " -- python3 01-race.py", ["judges your program", "evalúa tu programa"]),
+        ("1 --watch", " -- …", ["judges it whenever you save", "lo evalúa cada vez que guardas"]),
+        ("1 --hint", "", ["gives a hint", "da una pista"]),
+        ("1 --solution", "", ["shows a solution", "muestra una solución"]),
+        ("calls", "", ["the HTTP calls, for any language", "las llamadas HTTP, para otros lenguajes"]),
+    ];
+    let usage =
+        usage.map(|(flags, program, effect)| [lang.command(flags) + program, effect[lang as usize].into()]);
+    format!("{}\n\n{}", table::columns(titles), table::columns(usage))
+}
+
+fn timeout(text: &str) -> Result<Duration, &'static str> {
+    let time = humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
+    let allowed = Duration::from_millis(1)..=Duration::from_hours(1);
+    time.ok().filter(|time| allowed.contains(time)).ok_or("expected a time from 1ms to 1h, such as 30s")
+}
+
+fn could_not_run(lang: Lang, reason: &str) -> u8 {
+    note(&tr!(lang, "could not run: {reason}", "no se pudo ejecutar: {reason}"));
+    COULD_NOT_RUN
+}
+
+/// `println!`, but a closed pipe causes no panic.
+fn say(text: &str) {
+    let _ = writeln!(stdout(), "{text}");
+}
+
+/// Prints to standard error. All that can differ between two runs goes here.
+fn note(text: &str) {
+    let _ = writeln!(stderr(), "{text}");
+}

@@ -1,0 +1,114 @@
+//! Writes the starters into the current folder, each with its task as the first comment.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use super::lang::{Lang, tr};
+use super::{TEXT_WIDTH, say};
+use crate::catalogue::{EXERCISES, Exercise, HELPER};
+
+/// The number of a language is its place in a [`Code`](crate::catalogue::Code).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Language {
+    #[value(alias = "py", alias = "python3")]
+    Python,
+    #[value(alias = "rs")]
+    Rust,
+}
+
+impl Language {
+    pub(super) fn of_this_folder() -> Self {
+        if Path::new("shop.rs").exists() && !Path::new("shop.py").exists() {
+            Self::Rust
+        } else {
+            Self::Python
+        }
+    }
+
+    pub(super) fn check_command(self, exercise: &Exercise, lang: Lang) -> String {
+        let (judge, file) = (lang.command(exercise.number), exercise.file);
+        match self {
+            Self::Python => format!("{judge} -- python3 {file}.py"),
+            Self::Rust => format!("{judge} -- cargo run -q --bin {file}"),
+        }
+    }
+}
+
+pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
+    if language == Language::Rust
+        && fs::read_to_string("Cargo.toml").is_ok_and(|it| !it.contains(EXERCISES[0].file))
+    {
+        return Err(tr!(
+            lang,
+            "this folder has the Cargo.toml of another project. Run init in an empty folder.",
+            "esta carpeta tiene el Cargo.toml de otro proyecto. Ejecuta init en una carpeta vacía."
+        ));
+    }
+    for (name, text) in files(language, lang) {
+        say(&match create(&name, &text) {
+            Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                tr!(lang, "kept  {name} (it exists)", "sin cambios: {name} (ya existe)")
+            }
+            Err(error) => {
+                return Err(tr!(
+                    lang,
+                    "cannot write {name}: {error}",
+                    "no se puede escribir {name}: {error}"
+                ));
+            }
+        });
+    }
+    let first = language.check_command(&EXERCISES[0], lang);
+    say(&tr!(
+        lang,
+        "\nEach program begins with its task. See the first one fail:\n  {first}",
+        "\nCada programa empieza con su tarea. Mira cómo falla el primero:\n  {first}"
+    ));
+    Ok(())
+}
+
+pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> String {
+    let (number, title) = (exercise.number, exercise.title[lang as usize]);
+    let task = textwrap::fill(exercise.task[lang as usize], TEXT_WIDTH);
+    let (check, judge) = (language.check_command(exercise, lang), lang.command(number));
+    tr!(
+        lang,
+        "Exercise {number}: {title}\n\n{task}\n\nCheck: {check}\nHint:  {judge} --hint",
+        "Ejercicio {number}: {title}\n\n{task}\n\nPrueba: {check}\nPista:  {judge} --hint"
+    )
+}
+
+/// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
+pub(super) fn translate(code: &str, lang: Lang) -> String {
+    let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
+    code.split_inclusive('\n')
+        .filter(|line| !line.contains(foreign))
+        .map(|line| line.replacen(own, " ", 1))
+        .collect()
+}
+
+fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
+    let (extension, comment) = if language == Language::Python { ("py", "# ") } else { ("rs", "// ") };
+    let mut files = vec![(format!("shop.{extension}"), translate(HELPER[language as usize], lang))];
+    for exercise in &EXERCISES {
+        let task = textwrap::indent(&task(exercise, language, lang), comment);
+        let code = translate(exercise.starter[language as usize], lang);
+        files.push((format!("{}.{extension}", exercise.file), format!("{task}\n\n{code}")));
+    }
+    if language == Language::Rust {
+        // With its own `[workspace]`, the folder can be inside another project.
+        let package =
+            "[package]\nname = \"exercises\"\nversion = \"0.1.0\"\nedition = \"2021\"\n\n[workspace]\n";
+        let programs =
+            EXERCISES.each_ref().map(|it| format!("\n[[bin]]\nname = \"{0}\"\npath = \"{0}.rs\"\n", it.file));
+        files.push(("Cargo.toml".into(), format!("{package}{}", programs.concat())));
+    }
+    files
+}
+
+fn create(name: &str, text: &str) -> io::Result<()> {
+    // The next `init` would keep a file that is only half written.
+    File::create_new(name)?.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(name)))
+}

@@ -1,0 +1,188 @@
+//! Shows an order as a table, with a column for each copy.
+//!
+//! Keys and random lock names are shown as numbers, so that the same order looks the same in each run.
+
+use comfy_table::{Table, presets};
+
+use super::lang::{Lang, plural, tr};
+use crate::model::call::{Call, Name, Reply};
+use crate::model::order::{Loss, Step};
+use crate::model::{Goal, Who};
+
+pub(super) const BUYERS: [&str; 2] = ["Ana", "Ben"];
+
+/// Finds the words for the steps of one order.
+pub(super) struct Narrator<'a> {
+    goal: Goal,
+    lang: Lang,
+    random_names: &'a [Name],
+    shows_lock_names: bool,
+    shows_versions: bool,
+    numbered: Vec<Name>,
+    charged_keys: Vec<Name>,
+}
+
+impl<'a> Narrator<'a> {
+    pub(super) fn new(goal: Goal, lang: Lang, random_names: &'a [Name]) -> Self {
+        let (numbered, charged_keys) = Default::default();
+        Self {
+            goal,
+            lang,
+            random_names,
+            shows_lock_names: true,
+            shows_versions: true,
+            numbered,
+            charged_keys,
+        }
+    }
+
+    pub(super) fn table(mut self, steps: &[(Who, Step)], waiting: &[(Who, Call)]) -> String {
+        let done = steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
+        let calls: Vec<_> = done.chain(waiting.iter().map(|(_, call)| call)).collect();
+        let locks: Vec<_> = calls.iter().flat_map(|call| call.lock_names()).collect();
+        self.shows_lock_names = locks.iter().any(|name| *name != locks[0]);
+        self.shows_versions = calls.iter().any(|call| matches!(call, Call::Write { version: Some(_), .. }));
+
+        let mut cells: Vec<_> = steps.iter().map(|(who, step)| (*who, self.step(*who, step))).collect();
+        for (who, call) in waiting {
+            let call = self.call(call);
+            cells.push((*who, tr!(self.lang, "{call}: waits for ever", "{call}: espera para siempre")));
+        }
+        let header = [String::new(), copy_name(self.goal, self.lang, 0), copy_name(self.goal, self.lang, 1)];
+        let rows = cells.into_iter().zip(1..).map(|((who, text), number)| {
+            let mut row = [format!("{number}"), String::new(), String::new()];
+            row[1 + who] = text;
+            row
+        });
+        columns([header].into_iter().chain(rows))
+    }
+
+    pub(super) fn call(&mut self, call: &Call) -> String {
+        let lang = self.lang;
+        let of = self.object(call);
+        let with_token =
+            |token: Option<u64>| token.map(|token| format!(", token {token}")).unwrap_or_default();
+        match *call {
+            Call::Read { token, .. } => tr!(lang, "read{of}", "lee{of}") + &with_token(token),
+            Call::Write { seats, tickets, token, version, .. } => {
+                let s = plural(seats);
+                let write = tr!(lang, "write{of}: {seats} seat{s}", "escribe{of}: {seats} asiento{s}");
+                let sale = match tickets {
+                    1 => String::new(),
+                    0 => tr!(lang, ", no ticket", ", sin boleto"),
+                    _ => tr!(lang, ", returns a ticket", ", devuelve un boleto"),
+                };
+                write + &sale + &with_token(token) + &self.version(version)
+            }
+            Call::Lock { wait: true, .. } => tr!(lang, "lock{of}", "bloquea{of}"),
+            Call::Lock { wait: false, .. } => tr!(lang, "try to lock{of}", "intenta bloquear{of}"),
+            Call::Holds { .. } => tr!(lang, "check lock{of}", "comprueba el bloqueo{of}"),
+            Call::Unlock { .. } => tr!(lang, "unlock{of}", "libera{of}"),
+            Call::LookUp => tr!(lang, "look up", "consulta"),
+            Call::Record => tr!(lang, "record the payment", "registra el pago"),
+            Call::Charge { key: None } => tr!(lang, "charge", "cobra"),
+            Call::Charge { key: Some(ref key) } => {
+                let number = self.number(key);
+                tr!(lang, "charge, key #{number}", "cobra, clave #{number}")
+            }
+        }
+    }
+
+    fn step(&mut self, who: Who, step: &Step) -> String {
+        let lang = self.lang;
+        match step {
+            Step::Call(call, reply) => self.call(call) + &self.effect(call) + &self.reply(*reply),
+            Step::Lost(call, Loss::Reply) => {
+                self.call(call)
+                    + &self.effect(call)
+                    + &tr!(lang, " (the reply is lost)", " (la respuesta se pierde)")
+            }
+            Step::Lost(call, Loss::Request) => {
+                self.call(call) + &tr!(lang, " (the request is lost)", " (la petición se pierde)")
+            }
+            Step::Pause => {
+                let whose = ["her", "his"][who];
+                tr!(lang, "(paused; {whose} lock expires)", "(en pausa; su bloqueo caduca)")
+            }
+        }
+    }
+
+    fn reply(&self, reply: Reply) -> String {
+        let lang = self.lang;
+        match reply {
+            Reply::Done | Reply::Created(true) | Reply::Timeout => String::new(),
+            Reply::Stock { seats, version } => {
+                let s = plural(seats);
+                tr!(lang, ": {seats} seat{s}", ": {seats} asiento{s}") + &self.version(Some(version))
+            }
+            Reply::StaleToken => tr!(lang, " (refused: old token)", " (rechazado: token antiguo)"),
+            Reply::StaleVersion => tr!(lang, " (refused: other version)", " (rechazado: otra versión)"),
+            Reply::Granted { token } => format!(": token {token}"),
+            Reply::Busy => tr!(lang, ": busy", ": ocupado"),
+            Reply::Held(true) => tr!(lang, ": held", ": lo tiene"),
+            Reply::Held(false) => tr!(lang, ": not held", ": no lo tiene"),
+            Reply::Paid(true) => tr!(lang, ": paid", ": pagado"),
+            Reply::Paid(false) => tr!(lang, ": not paid", ": sin pagar"),
+            Reply::Created(false) => tr!(lang, ": it exists", ": ya existe"),
+        }
+    }
+
+    /// Says what a charge did. The program cannot see this in the reply.
+    fn effect(&mut self, call: &Call) -> String {
+        let Call::Charge { key } = call else { return String::new() };
+        if key.as_ref().is_some_and(|key| self.charged_keys.contains(key)) {
+            return tr!(self.lang, ": known key, not charged", ": clave conocida, sin cargo");
+        }
+        self.charged_keys.extend(key.clone());
+        tr!(self.lang, ": charged", ": cobrado")
+    }
+
+    /// Names the event or the locks of a call, if the order has more than one.
+    fn object(&mut self, call: &Call) -> String {
+        match call {
+            Call::Read { event, .. } | Call::Write { event, .. } if self.goal == Goal::TwoEvents => {
+                format!(" {event}")
+            }
+            _ if self.shows_lock_names => call.lock_names().iter().map(|name| self.lock_name(name)).collect(),
+            _ => String::new(),
+        }
+    }
+
+    fn lock_name(&mut self, name: &Name) -> String {
+        if !self.random_names.contains(name) {
+            return format!(" {}", name.as_str().escape_debug());
+        }
+        let number = self.number(name);
+        tr!(self.lang, " (random name #{number})", " (nombre aleatorio #{number})")
+    }
+
+    fn version(&self, version: Option<u64>) -> String {
+        let shown = version.filter(|_| self.shows_versions);
+        shown.map(|version| tr!(self.lang, ", version {version}", ", versión {version}")).unwrap_or_default()
+    }
+
+    fn number(&mut self, name: &Name) -> usize {
+        if !self.numbered.contains(name) {
+            self.numbered.push(name.clone());
+        }
+        1 + self.numbered.iter().take_while(|known| *known != name).count()
+    }
+}
+
+pub(super) fn copy_name(goal: Goal, lang: Lang, who: Who) -> String {
+    let click = who + 1;
+    match goal {
+        Goal::SamePurchase => tr!(lang, "Ana (click {click})", "Ana (clic {click})"),
+        _ => BUYERS[who].into(),
+    }
+}
+
+/// Aligns rows, without borders.
+pub(super) fn columns<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).add_rows(rows);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.trim_fmt()
+}

@@ -1,0 +1,86 @@
+//! The locks of the two copies, decided by the state machine of the real lock cluster.
+//!
+//! Time stands still: a session ends only when its copy ends or is paused. No request is queued. The search holds a
+//! call back until its lock is free, and the program cannot tell this from a wait in the queue.
+
+use std::sync::Arc;
+
+use lock_core::limits::TTL_MS_MAX;
+use lock_core::{
+    AcquireAnswer, AcquireId, ClusterTime, Command, Delivery, Label, LockNames, LockState, Reply, SessionId,
+    TtlMs, WaitMs,
+};
+use uuid::Uuid;
+
+use super::Who;
+use super::call::Name;
+
+/// Clones share their state until one of them changes it.
+#[derive(Clone, Default)]
+pub(super) struct Locks {
+    state: Arc<State>,
+    requests: u64,
+}
+
+#[derive(Default)]
+struct State(LockState);
+
+impl Clone for State {
+    fn clone(&self) -> Self {
+        Self(LockState::restore(self.0.snapshot()).expect("a state accepts its own snapshot"))
+    }
+}
+
+impl Locks {
+    /// Takes all locks together and returns their token, or takes none.
+    pub(super) fn acquire(&mut self, who: Who, names: &[Name]) -> Option<u64> {
+        let session_id = session(who);
+        let ttl = TtlMs::new(TTL_MS_MAX).expect("the limit is in range");
+        self.apply(Command::OpenSession { session_id, ttl, label: Label::default() });
+        self.requests += 1;
+        let acquire = Command::Acquire {
+            session_id,
+            acquire_id: AcquireId::new(self.requests),
+            names: LockNames::new(names.iter().cloned()).expect("the names were checked with the request"),
+            wait: WaitMs::ZERO,
+            delivery: Delivery::new(0),
+        };
+        match self.apply(acquire) {
+            Reply::Acquire(AcquireAnswer::Granted { fencing_token, .. }) => Some(fencing_token.get()),
+            _ => None,
+        }
+    }
+
+    /// Releases a lock, and those that were granted with it. Does nothing if the copy does not hold it.
+    pub(super) fn release(&mut self, who: Who, name: &Name) {
+        if let Some(acquire_id) = self.acquisition(who, name) {
+            self.apply(Command::Release { session_id: session(who), acquire_id });
+        }
+    }
+
+    pub(super) fn end_session(&mut self, who: Who) {
+        self.apply(Command::CloseSession { session_id: session(who) });
+    }
+
+    pub(super) fn holds(&self, who: Who, name: &Name) -> bool {
+        self.acquisition(who, name).is_some()
+    }
+
+    pub(super) fn held_by(&self, who: Who) -> Vec<Name> {
+        let locks = self.state.0.locks("", usize::MAX);
+        locks.into_iter().map(|lock| lock.name).filter(|name| self.holds(who, name)).collect()
+    }
+
+    fn acquisition(&self, who: Who, name: &Name) -> Option<AcquireId> {
+        let holder = self.state.0.lock(name.as_str())?.holder?;
+        (holder.session_id == session(who)).then_some(holder.acquire_id)
+    }
+
+    fn apply(&mut self, command: Command) -> Reply {
+        Arc::make_mut(&mut self.state).0.apply(ClusterTime::ZERO, command).reply
+    }
+}
+
+fn session(who: Who) -> SessionId {
+    SessionId::new(Uuid::from_u128(who as u128))
+}

@@ -1,0 +1,57 @@
+//! The shop of the exercises, and the search for an order that breaks it. Has no clock, no randomness and no I/O.
+
+pub(crate) mod behaviour;
+pub(crate) mod call;
+mod locks;
+pub(crate) mod order;
+pub(crate) mod search;
+pub(crate) mod shop;
+
+/// One of the two copies of the learner's program, as an index.
+pub(crate) type Who = usize;
+
+pub(crate) const BOTH: [Who; 2] = [0, 1];
+
+pub(crate) const fn other(who: Who) -> Who {
+    1 - who
+}
+
+/// What the two copies must achieve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Goal {
+    /// Two buyers want a seat.
+    Seat,
+    /// Two buyers want a seat for each of two events, or none.
+    TwoEvents,
+    /// Both copies pay for the same purchase.
+    SamePurchase,
+    /// Each copy pays for its own purchase.
+    OwnPurchase,
+}
+
+impl Goal {
+    pub(crate) fn events(self) -> &'static [&'static str] {
+        if self == Self::TwoEvents { &["rock", "jazz"] } else { &["gala"] }
+    }
+
+    /// Returns the buyer for whom a copy works: 0 is Ana, 1 is Ben.
+    pub(crate) fn buyer(self, who: Who) -> usize {
+        if self == Self::SamePurchase { 0 } else { who }
+    }
+
+    pub(crate) fn is_payment(self) -> bool {
+        matches!(self, Self::SamePurchase | Self::OwnPurchase)
+    }
+}
+
+/// What can go wrong in one order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Faults {
+    None,
+    /// One holder loses its locks. It continues when the other copy has written, has ended or waits.
+    LongPause,
+    /// One holder loses its locks, and continues at any moment.
+    AnyPause,
+    /// Requests to charge a card, or their replies, are lost.
+    Losses,
+}

@@ -1,0 +1,168 @@
+//! An order: the steps that have happened so far, and the state that they have led to.
+
+use super::call::{Call, Name, Reply};
+use super::locks::Locks;
+use super::shop::Shop;
+use super::{BOTH, Faults, Goal, Who, other};
+
+/// Requests and replies that are lost in one order. With two, a single retry is not enough.
+pub(crate) const LOSSES_MAX: u8 = 2;
+/// A copy that gets the same reply to the same call this often will not stop by itself.
+pub(crate) const REPEATS_MAX: usize = 25;
+/// Calls of one copy in one order.
+pub(crate) const CALLS_MAX: usize = 200;
+
+#[derive(Clone)]
+pub(crate) struct Order {
+    pub(crate) steps: Vec<(Who, Step)>,
+    pub(crate) shop: Shop,
+    locks: Locks,
+    faults: Faults,
+    faults_used: u8,
+    paused: Option<Who>,
+    copies: [Progress; 2],
+}
+
+#[derive(Clone)]
+pub(crate) enum Step {
+    Call(Call, Reply),
+    Lost(Call, Loss),
+    Pause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Reply,
+    Request,
+}
+
+/// With the replies that each copy has received, this decides how an order can continue.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Situation {
+    shop: Shop,
+    held: [Vec<Name>; 2],
+    faults_used: u8,
+    paused: Option<Who>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    /// How often the copy has had its latest call with its latest reply.
+    repeats: usize,
+    is_polling: bool,
+    has_ended: bool,
+}
+
+impl Step {
+    /// Returns the step as the program sees it.
+    pub(crate) fn exchange(&self) -> Option<(&Call, Reply)> {
+        match self {
+            Self::Call(call, reply) => Some((call, *reply)),
+            Self::Lost(call, _) => Some((call, Reply::Timeout)),
+            Self::Pause => None,
+        }
+    }
+}
+
+impl Order {
+    pub(crate) fn new(goal: Goal, faults: Faults, seats: i32) -> Self {
+        Self {
+            steps: Vec::new(),
+            shop: Shop::new(goal, seats),
+            locks: Locks::default(),
+            faults,
+            faults_used: 0,
+            paused: None,
+            copies: Default::default(),
+        }
+    }
+
+    /// Adds a call. Returns `None`, and adds nothing, if it must wait for a lock.
+    pub(crate) fn call(&mut self, who: Who, call: &Call) -> Option<Reply> {
+        let reply = self.shop.execute(&mut self.locks, who, call)?;
+        if self.is_paused(who) || matches!((call, reply), (Call::Write { .. }, Reply::Done)) {
+            self.paused = None;
+        }
+        self.count_repeats(who, call, reply);
+        self.steps.push((who, Step::Call(call.clone(), reply)));
+        Some(reply)
+    }
+
+    pub(crate) fn can_lose(&self, call: &Call) -> bool {
+        self.faults == Faults::Losses && self.faults_used < LOSSES_MAX && matches!(call, Call::Charge { .. })
+    }
+
+    /// Adds a call to which the copy gets [`Reply::Timeout`].
+    pub(crate) fn lose(&mut self, who: Who, call: &Call, loss: Loss) {
+        if loss == Loss::Reply {
+            self.shop.execute(&mut self.locks, who, call);
+        }
+        self.faults_used += 1;
+        self.count_repeats(who, call, Reply::Timeout);
+        self.steps.push((who, Step::Lost(call.clone(), loss)));
+    }
+
+    pub(super) fn can_pause(&self, who: Who) -> bool {
+        matches!(self.faults, Faults::LongPause | Faults::AnyPause)
+            && self.faults_used == 0
+            && !self.locks.held_by(who).is_empty()
+    }
+
+    pub(super) fn pause(&mut self, who: Who) {
+        self.locks.end_session(who);
+        self.faults_used += 1;
+        self.paused = (self.faults == Faults::LongPause).then_some(who);
+        self.steps.push((who, Step::Pause));
+    }
+
+    /// Notes that a copy has ended, and releases its locks.
+    pub(crate) fn end(&mut self, who: Who) {
+        if !std::mem::replace(&mut self.copies[who].has_ended, true) {
+            self.locks.end_session(who);
+        }
+    }
+
+    /// Returns the calls of one copy with their replies.
+    pub(crate) fn seen_by(&self, who: Who) -> impl Iterator<Item = (&Call, Reply)> {
+        self.steps.iter().filter(move |(by, _)| *by == who).filter_map(|(_, step)| step.exchange())
+    }
+
+    pub(crate) fn has_ended(&self, who: Who) -> bool {
+        self.copies[who].has_ended
+    }
+
+    /// Returns whether the other copy has ended or has not begun, so that there is nothing to wait for.
+    pub(crate) fn is_alone(&self, who: Who) -> bool {
+        self.has_ended(other(who)) || self.seen_by(other(who)).next().is_none()
+    }
+
+    pub(crate) fn repeats(&self, who: Who) -> usize {
+        self.copies[who].repeats
+    }
+
+    pub(crate) fn is_polling(&self, who: Who) -> bool {
+        self.copies[who].is_polling
+    }
+
+    pub(super) fn is_paused(&self, who: Who) -> bool {
+        self.paused == Some(who)
+    }
+
+    pub(super) fn situation(&self) -> Situation {
+        let held = BOTH.map(|who| self.locks.held_by(who));
+        Situation { shop: self.shop.clone(), held, faults_used: self.faults_used, paused: self.paused }
+    }
+
+    fn count_repeats(&mut self, who: Who, call: &Call, reply: Reply) {
+        let repeats =
+            1 + self.seen_by(who).filter(|seen| seen.0.is_like(call) && seen.1.is_like(reply)).count();
+        let copy = &mut self.copies[who];
+        copy.repeats = repeats;
+        copy.is_polling = match repeats {
+            1 => false,
+            // A second read or a second attempt is not yet a loop.
+            2 => copy.is_polling || reply == Reply::Busy,
+            _ => true,
+        };
+    }
+}

@@ -1,0 +1,226 @@
+//! Tries the orders of the known calls, the shortest first.
+//!
+//! Orders with the same replies to each copy and the same state of the shop have the same future. They are counted,
+//! and only the first is continued. Where the next call of a copy is not known, the search leaves a question for the
+//! judge. Its result is final when it has no questions.
+//!
+//! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if the loop
+//! ends. Otherwise the copy waits, as it would for a lock.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use super::behaviour::{Behaviour, View};
+use super::call::{Call, Next, Reply};
+use super::order::{Loss, Order, REPEATS_MAX, Situation};
+use super::shop::Wrong;
+use super::{BOTH, Who, other};
+
+/// Different states in one search.
+pub(crate) const STATES_MAX: usize = 100_000;
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// What does this copy do after this order?
+    pub(crate) questions: Vec<(Order, Who)>,
+    pub(crate) stop: Option<Stop>,
+    /// One order for each state in which both copies have ended well.
+    pub(crate) complete: Vec<Order>,
+    /// The complete orders, and those that are as long as the one that stopped the search.
+    pub(crate) orders: u64,
+}
+
+/// Why a search ended early.
+pub(crate) enum Stop {
+    Wrong(Order, Wrong),
+    Endless(Order, Who),
+    TooLarge,
+}
+
+pub(crate) fn search(start: Order, behaviour: &mut Behaviour) -> Findings {
+    let mut search = Search {
+        behaviour,
+        by_length: BTreeMap::new(),
+        asked: HashSet::new(),
+        findings: Findings::default(),
+    };
+    search.add(State { order: start, views: View::START, orders: 1 });
+    let stop = search.run();
+    Findings { stop, ..search.findings }
+}
+
+struct Search<'a> {
+    behaviour: &'a mut Behaviour,
+    by_length: BTreeMap<usize, Level>,
+    asked: HashSet<View>,
+    findings: Findings,
+}
+
+/// The states after the same number of steps, in the sequence in which they were found.
+#[derive(Default)]
+struct Level {
+    states: Vec<State>,
+    index: HashMap<([View; 2], Situation), usize>,
+}
+
+#[derive(Clone)]
+struct State {
+    order: Order,
+    views: [View; 2],
+    /// The number of orders that lead here.
+    orders: u64,
+}
+
+impl Search<'_> {
+    fn run(&mut self) -> Option<Stop> {
+        let mut visited = 0;
+        while let Some((_, Level { states, .. })) = self.by_length.pop_first() {
+            visited += states.len();
+            if visited > STATES_MAX {
+                return Some(Stop::TooLarge);
+            }
+            let tried =
+                states.iter().map(|state| state.orders).fold(self.findings.orders, u64::saturating_add);
+            // This check comes first for the whole level, because it needs no further run of the program.
+            let wrong = |State { order, .. }: &State| {
+                order.shop.wrong_now().map(|wrong| Stop::Wrong(order.clone(), wrong))
+            };
+            let stop = states
+                .iter()
+                .find_map(wrong)
+                .or_else(|| states.into_iter().find_map(|state| self.visit(state)));
+            if stop.is_some() {
+                self.findings.orders = tried;
+                return stop;
+            }
+        }
+        None
+    }
+
+    fn add(&mut self, mut state: State) {
+        for who in BOTH {
+            if self.behaviour.next(state.views[who]) == Some(&Next::End) {
+                state.order.end(who);
+            }
+        }
+        let level = self.by_length.entry(state.order.steps.len()).or_default();
+        match level.index.entry((state.views, state.order.situation())) {
+            Entry::Occupied(entry) => {
+                let first = &mut level.states[*entry.get()];
+                first.orders = first.orders.saturating_add(state.orders);
+            }
+            Entry::Vacant(entry) => {
+                entry.insert(level.states.len());
+                level.states.push(state);
+            }
+        }
+    }
+
+    /// Adds each state that can follow this one.
+    fn visit(&mut self, state: State) -> Option<Stop> {
+        if self.ask_if_unknown(&state) {
+            return None;
+        }
+        let moves = BOTH.map(|who| self.advance(&state, who));
+        let can_move = moves.each_ref().map(Option::is_some);
+        if can_move == [false; 2] {
+            return self.conclude(state);
+        }
+        for (who, moved) in moves.into_iter().enumerate() {
+            let stays_paused = state.order.is_paused(who) && can_move[other(who)];
+            if let Some(moved) = moved.filter(|_| !stays_paused) {
+                self.add(moved);
+            }
+            self.add_faults(&state, who);
+        }
+        None
+    }
+
+    fn ask_if_unknown(&mut self, state: &State) -> bool {
+        let unknown = state.views.map(|view| self.behaviour.next(view).is_none());
+        for who in BOTH {
+            if unknown[who] && self.asked.insert(state.views[who]) {
+                self.findings.questions.push((state.order.clone(), who));
+            }
+        }
+        unknown.contains(&true)
+    }
+
+    fn add_faults(&mut self, state: &State, who: Who) {
+        if state.order.can_pause(who) {
+            let mut paused = state.clone();
+            paused.order.pause(who);
+            self.add(paused);
+        }
+        if let Some(call) = self.next_call(state, who).filter(|call| state.order.can_lose(call)) {
+            for loss in [Loss::Reply, Loss::Request] {
+                let mut lost = state.clone();
+                lost.order.lose(who, &call, loss);
+                lost.views[who] = self.behaviour.after(lost.views[who], Reply::Timeout);
+                self.add(lost);
+            }
+        }
+    }
+
+    /// Judges a state in which no copy can move.
+    fn conclude(&mut self, state: State) -> Option<Stop> {
+        let waiting: Vec<_> = BOTH.into_iter().filter(|&who| !state.order.has_ended(who)).collect();
+        let wants_lock = |who| matches!(self.next_call(&state, who), Some(Call::Lock { .. }));
+        if let Some(&who) = waiting.iter().find(|&&who| !wants_lock(who)) {
+            return Some(Stop::Endless(state.order, who));
+        }
+        let wrong = if waiting.is_empty() { state.order.shop.wrong_at_end() } else { Some(Wrong::Deadlock) };
+        if let Some(wrong) = wrong {
+            return Some(Stop::Wrong(state.order, wrong));
+        }
+        self.findings.orders = self.findings.orders.saturating_add(state.orders);
+        self.findings.complete.push(state.order);
+        None
+    }
+
+    /// Executes the next call of a copy, or its whole loop if it polls. Returns `None` if it waits or has ended.
+    fn advance(&mut self, from: &State, who: Who) -> Option<State> {
+        let mut state = from.clone();
+        self.step(&mut state, who)?;
+        let other_waits = state.order.is_polling(who) && self.step_with_news(from, other(who)).is_none();
+        while state.order.is_polling(who) && state.order.shop.wrong_now().is_none() {
+            // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in between.
+            if other_waits && let Some(state) = self.step_with_news(&state, other(who)) {
+                return Some(state);
+            }
+            let repeats_a_call = match self.behaviour.next(state.views[who]) {
+                Some(Next::Call(call)) => state.order.seen_by(who).any(|(seen, _)| seen.is_like(call)),
+                Some(Next::Sleep) => return None,
+                Some(Next::End) | None => false,
+            };
+            if repeats_a_call && state.order.repeats(who) >= REPEATS_MAX {
+                return None;
+            }
+            if !repeats_a_call || self.step(&mut state, who).is_none() {
+                break;
+            }
+        }
+        Some(state)
+    }
+
+    /// Executes the next call of a copy, unless the copy is paused, waits, or would only poll.
+    fn step_with_news(&mut self, from: &State, who: Who) -> Option<State> {
+        let mut state = from.clone();
+        self.step(&mut state, who)?;
+        (!from.order.is_paused(who) && !state.order.is_polling(who)).then_some(state)
+    }
+
+    fn step(&mut self, state: &mut State, who: Who) -> Option<()> {
+        let call = self.next_call(state, who)?;
+        let reply = state.order.call(who, &call)?;
+        state.views[who] = self.behaviour.after(state.views[who], reply);
+        Some(())
+    }
+
+    fn next_call(&self, state: &State, who: Who) -> Option<Call> {
+        match self.behaviour.next(state.views[who])? {
+            Next::Call(call) => Some(call.clone()),
+            Next::End | Next::Sleep => None,
+        }
+    }
+}

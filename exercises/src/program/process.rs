@@ -1,0 +1,100 @@
+//! A process of the learner's program, in its own process group, and the end of its output.
+
+use std::io;
+use std::process::Stdio;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::unix::pipe;
+use tokio::process::{Child, Command};
+
+use super::{Problem, Program};
+
+/// Standard output and standard error of one run, together.
+pub(crate) const OUTPUT_BYTES_MAX: usize = 1 << 20;
+const SHOWN_BYTES_MAX: usize = 2_000;
+const SHOWN_LINES_MAX: usize = 20;
+
+pub(super) struct Process {
+    child: Child,
+    group: Option<Pid>,
+    pipe: pipe::Receiver,
+    output: Vec<u8>,
+}
+
+impl Process {
+    pub(super) fn start(program: &Program, variables: &[(&str, &str)]) -> io::Result<Self> {
+        let (reader, writer) = io::pipe()?;
+        let pipe = pipe::Receiver::from_owned_fd(reader.into())?;
+        let mut command = Command::new(&program.name);
+        command.args(&program.args).envs(variables.iter().copied());
+        // A proxy cannot reach the judge, and not every client reads `no_proxy`.
+        for proxy in ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"] {
+            command.env_remove(proxy);
+        }
+        for exceptions in ["no_proxy", "NO_PROXY"] {
+            let hosts = std::env::var(exceptions).unwrap_or_else(|_| "localhost".into());
+            command.env(exceptions, format!("127.0.0.1,{hosts}"));
+        }
+        // Otherwise the output of a Python program that hangs stays in its buffer.
+        command.env("PYTHONUNBUFFERED", "1");
+        command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+        let child = command.process_group(0).kill_on_drop(true).spawn()?;
+        let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        Ok(Self { child, group, pipe, output: Vec::new() })
+    }
+
+    /// Collects the output until the process ends. Can be cancelled without loss.
+    pub(super) async fn wait(&mut self) -> Result<(), Problem> {
+        let mut status = None;
+        while status.is_none() && !self.floods() {
+            tokio::select! {
+                Ok(1..) = self.pipe.read_buf(&mut self.output) => {}
+                ended = self.child.wait() => status = Some(ended.map_err(Problem::Io)?),
+            }
+        }
+        self.kill_group();
+        self.read_available();
+        match status.filter(|_| !self.floods()) {
+            None => Err(Problem::Flood),
+            Some(status) if status.success() => Ok(()),
+            Some(status) => Err(Problem::Crashed(status)),
+        }
+    }
+
+    /// Returns the last lines, without characters that would control the terminal.
+    pub(super) fn end_of_output(&mut self) -> String {
+        self.read_available();
+        let text = String::from_utf8_lossy(&self.output[self.output.len().saturating_sub(SHOWN_BYTES_MAX)..]);
+        let text = text.replace(|c: char| c.is_control() && c != '\n' && c != '\t', "");
+        let lines: Vec<_> = text.trim_end().lines().collect();
+        lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..].join("\n")
+    }
+
+    /// Does not wait for the end of the pipe, because a child of the process may keep it open.
+    fn read_available(&mut self) {
+        let mut buffer = [0; 8192];
+        while !self.floods()
+            && let Ok(bytes @ 1..) = rustix::io::read(&self.pipe, &mut buffer)
+        {
+            self.output.extend_from_slice(&buffer[..bytes]);
+        }
+    }
+
+    fn floods(&self) -> bool {
+        self.output.len() > OUTPUT_BYTES_MAX
+    }
+
+    fn kill_group(&mut self) {
+        // Only once: afterwards, the id can belong to another group.
+        if let Some(group) = self.group.take() {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill_group();
+    }
+}

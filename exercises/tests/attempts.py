@@ -1,0 +1,174 @@
+"""Programs that a learner might write. The first argument names one; further arguments are passed to it."""
+
+import os
+import sys
+import time
+
+import shop
+
+
+def random_id():
+    return os.urandom(8).hex()
+
+
+def sell(**checks):
+    seats = shop.read().seats
+    if seats > 0:
+        shop.write(seats - 1, **checks)
+
+
+def pay():
+    if not shop.is_paid():
+        shop.charge()
+        shop.record_payment()
+
+
+def sell_both():
+    seats = {event: shop.read(event).seats for event in shop.EVENTS}
+    if all(seats.values()):
+        for event, left in seats.items():
+            shop.write(left - 1, event=event)
+
+
+def locked(name, work):
+    name = {"buyer": shop.BUYER, "random": random_id()}.get(name, name)
+    shop.lock(name)
+    globals()[work]()
+    shop.unlock(name)
+
+
+def ben_sleeps(work, *arguments):
+    if shop.BUYER == "ben":
+        time.sleep(0.2)
+    globals()[work](*arguments)
+
+
+def reads(times):
+    if all(shop.read().seats for _ in range(int(times) - 1)):
+        sell()
+
+
+def optimistic():
+    while (stock := shop.read()).seats and not shop.write(stock.seats - 1, version=stock.version):
+        time.sleep(os.urandom(1)[0] / 10_000)
+
+
+def polls(turns):
+    for _ in range(int(turns)):
+        if token := shop.try_lock("gala"):
+            break
+        time.sleep(0.001)
+    sell(token=token)
+    shop.unlock("gala")
+
+
+def only_ana():
+    if shop.BUYER == "ana":
+        sell()
+
+
+def writes_zero():
+    if shop.read().seats:
+        shop.write(0)
+
+
+def reads_before_the_lock():
+    if seats := shop.read().seats:
+        shop.lock("gala")
+        shop.write(seats - 1)
+
+
+def reads_again_under_the_lock():
+    if shop.read().seats:
+        locked("gala", "sell")
+
+
+def checks_the_lock(fence):
+    token = shop.lock("gala")
+    seats = shop.read().seats
+    if seats and shop.holds("gala"):
+        shop.write(seats - 1, token=token if fence == "fenced" else None)
+
+
+def reads_twice(fence):
+    token = shop.lock("gala")
+    if shop.read().seats:
+        sell(token=token if fence == "fenced" else None)
+
+
+def fences_the_read():
+    token = shop.lock("gala")
+    if seats := shop.read(token=token).seats:
+        shop.write(seats - 1, token=token)
+
+
+def looks_twice():
+    if not shop.is_paid():
+        pay()
+
+
+def claims():
+    if shop.record_payment():
+        shop.charge()
+
+
+def waits_for_the_first_click():
+    if shop.try_lock(shop.PURCHASE):
+        pay()
+    while not shop.is_paid():
+        time.sleep(0.001)
+
+
+def charges(key, attempts):
+    keys = {"purchase": shop.PURCHASE, "random": random_id(), "constant": "key"}
+    for _ in range(int(attempts)):
+        keys.update(fresh=random_id(), clock=f"{shop.PURCHASE}-{int(time.time())}")
+        if shop.charge(keys[key]):
+            break
+    shop.record_payment()
+
+
+def locks_as_given():
+    for event in shop.EVENTS:
+        shop.lock(event)
+    sell_both()
+
+
+def locks_together():
+    shop.lock(*set(shop.EVENTS))
+    sell_both()
+
+
+def one_event_at_a_time():
+    for event in shop.EVENTS:
+        shop.lock(event)
+        if seats := shop.read(event).seats:
+            shop.write(seats - 1, event=event)
+        shop.unlock(event)
+
+
+def polls_the_second_lock(first_lock):
+    first, second = shop.EVENTS
+    shop.lock(first)
+    while not shop.try_lock(second):
+        if first_lock == "released":
+            shop.unlock(first)
+            shop.lock(first)
+    sell_both()
+    shop.unlock(second)
+    shop.unlock(first)
+
+
+def retries_with_the_old_token():
+    token = shop.lock("gala")
+    seats = shop.read().seats
+    while seats and not shop.write(seats - 1, token=token):
+        print("once more")
+
+
+def takes_new_locks():
+    while True:
+        shop.lock(random_id())
+
+
+globals()[sys.argv[1]](*sys.argv[2:])

@@ -1,0 +1,72 @@
+//! The list, `init`, tasks, hints and `--watch`.
+
+use std::fs::File;
+use std::time::Duration;
+
+use clap::CommandFactory as _;
+
+use crate::support::Folder;
+
+#[test]
+fn each_flag_has_help_and_a_variable() {
+    testkit::check_flags(exercises::ExerciseArgs::command());
+}
+
+#[test]
+fn texts_and_starters_exist_in_both_languages() {
+    for (lang, title, hint, comment, foreign) in [
+        ("en", "The paused holder", "Send it", "# Waits for the lock", "bloqueo"),
+        ("es", "El titular en pausa", "Envíalo", "# Espera el bloqueo", " the "),
+    ] {
+        let folder = Folder::new();
+        let run = |arguments| folder.run(&format!("{arguments} --lang {lang}"));
+        run("").shows(0, &format!("3  {title}"));
+        run("03").shows(0, title).shows(0, "-- python3 03-paused-holder.py");
+        run("3 --hint").shows(0, hint);
+        run("init").shows(0, "07-two-locks.py");
+        assert!(folder.read("03-paused-holder.py").contains(title));
+        assert!(folder.read("shop.py").contains(comment) && !folder.read("shop.py").contains(foreign));
+    }
+}
+
+#[test]
+fn init_overwrites_nothing() {
+    let folder = Folder::new();
+    folder.write("01-race.py", "mine");
+    folder.run("init --language Python").shows(0, "kept  01-race.py").shows(0, "wrote 02-");
+    assert_eq!(folder.read("01-race.py"), "mine");
+
+    folder.write("Cargo.toml", "mine");
+    folder.run("init --language rust").shows(3, "another project");
+    assert!(!folder.path("shop.rs").exists());
+}
+
+#[test]
+fn a_wrong_command_line_gets_an_example() {
+    let folder = Folder::new();
+    for arguments in ["0", "8", "race", "--hint", "-- sh buy.sh"] {
+        folder.run(arguments).shows(3, "from 1 to 7. Example");
+    }
+    folder.run("1 --watch").shows(3, "exercise 1 --watch -- python3");
+    folder.run("init rust").shows(3, "init --language rust");
+    folder.run("1 --timeout 0 -- true").shows(2, "such as 30s");
+}
+
+#[tokio::test]
+async fn watch_judges_again_after_a_change() {
+    let folder = Folder::new();
+    folder.write("buy", ". ./helper.sh");
+    folder.write("helper.sh", "exit 5");
+    let mut command = tokio::process::Command::from(folder.command("1 --watch -- sh buy"));
+    let _judge =
+        command.stderr(File::create(folder.path("log")).unwrap()).kill_on_drop(true).spawn().unwrap();
+    let shows = async |text: &str| {
+        let look = async || folder.read("log").contains(text).then_some(());
+        testkit::eventually(Duration::from_secs(60), text, look).await;
+    };
+    shows("status 5").await;
+    folder.write("helper.sh", "exit 6");
+    shows("status 6").await;
+    folder.write("buy", "exit 7");
+    shows("status 7").await;
+}

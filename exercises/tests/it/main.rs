@@ -1,0 +1,8 @@
+//! The judge as a learner uses it: the real program, with real programs in Python, Rust and sh.
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+mod attempts;
+mod bad_programs;
+mod commands;
+mod starters;
+mod support;

@@ -1,0 +1,70 @@
+//! Each starter fails for the reason that its exercise teaches, and each solution passes.
+
+use std::process::Command;
+
+use crate::support::{Folder, Run};
+
+const FILES: [&str; 7] = [
+    "01-race",
+    "02-released-early",
+    "03-paused-holder",
+    "04-writes-first",
+    "05-double-click",
+    "06-lost-reply",
+    "07-two-locks",
+];
+
+/// Returns the number, the file and the expected failure of each exercise.
+fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
+    let failures: Vec<_> = include_str!("starters.txt").split("\n\n").collect();
+    (0..FILES.len()).map(move |index| (index + 1, FILES[index], failures[index]))
+}
+
+#[test]
+fn python_starters_fail_and_solutions_pass() {
+    let Some(folder) = Folder::with_python() else { return };
+    for (number, file, failure) in exercises() {
+        folder.run(&format!("{number} -- python3 {file}.py")).shows(1, failure);
+        folder.write("mine.py", &folder.run(&format!("{number} --solution")).out);
+        folder.run(&format!("{number} -- python3 mine.py")).shows(0, "solved");
+    }
+}
+
+#[test]
+fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
+    let folder = Folder::new();
+    folder.run("init --language rust").shows(0, "cargo run -q --bin 01-race");
+    let build = |target| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["build", "--offline", "--target-dir", target]).env("RUSTFLAGS", "-Dwarnings");
+        Run::of(cargo.current_dir(folder.path("."))).shows(0, "");
+    };
+    build("starters");
+    for (number, file, _) in exercises() {
+        folder.write(&format!("{file}.rs"), &folder.run(&format!("{number} --solution")).out);
+    }
+    build("solutions");
+    for (number, file, failure) in exercises() {
+        for (target, status, text, runs) in [("starters", 1, failure, 20), ("solutions", 0, "solved", 2)] {
+            let judge = || folder.run(&format!("{number} -- {target}/debug/{file}"));
+            let first = judge();
+            first.shows(status, text);
+            (1..runs).for_each(|_| assert_eq!(judge().out, first.out));
+        }
+    }
+}
+
+#[test]
+fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
+    let Some(folder) = Folder::with_curl() else { return };
+    // It never answers.
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = format!("http://{}", proxy.local_addr().unwrap());
+    for (lang, solved) in [("en", "solved"), ("es", "resuelto")] {
+        let page = folder.run(&format!("calls --lang {lang}")).out;
+        folder.write("buy.sh", page.split_once("```sh").unwrap().1.split_once("```").unwrap().0);
+        let mut judge = folder.command(&format!("1 --lang {lang} -- sh buy.sh"));
+        Run::of(judge.env("http_proxy", &proxy).env("ALL_PROXY", &proxy).env("no_proxy", ""))
+            .shows(0, solved);
+    }
+}

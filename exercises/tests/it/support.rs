@@ -1,0 +1,104 @@
+//! A learner's folder, and the judge in it.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use tempfile::TempDir;
+
+pub(crate) struct Folder(TempDir);
+
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) status: i32,
+    pub(crate) out: String,
+    pub(crate) err: String,
+}
+
+impl Folder {
+    pub(crate) fn new() -> Self {
+        Self(TempDir::new().unwrap())
+    }
+
+    /// Has the Python starters and `attempts.py`. Skips the test if Python is missing.
+    pub(crate) fn with_python() -> Option<Self> {
+        if PYTHON.is_none() {
+            testkit::skip("python3; install it with your package manager");
+            return None;
+        }
+        let folder = Self::new();
+        folder.run("init").shows(0, "wrote shop.py");
+        folder.write("attempts.py", include_str!("../attempts.py"));
+        Some(folder)
+    }
+
+    pub(crate) fn with_curl() -> Option<Self> {
+        if Command::new("curl").arg("--version").output().is_err() {
+            testkit::skip("curl; install it with your package manager");
+            return None;
+        }
+        Some(Self::new())
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub(crate) fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    pub(crate) fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_exercises"));
+        command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m").env_remove("LAB_LANG");
+        for argument in arguments.split_whitespace() {
+            match argument {
+                "python3" => command.args([PYTHON.as_deref().unwrap(), "-S"]),
+                _ => command.arg(argument),
+            };
+        }
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &str) -> Run {
+        Run::of(&mut self.command(arguments))
+    }
+
+    pub(crate) fn sh(&self, arguments: &str, script: &str) -> Run {
+        Run::of(self.command(arguments).args(["--", "sh", "-c", script]))
+    }
+}
+
+impl Run {
+    pub(crate) fn of(command: &mut Command) -> Self {
+        eprintln!("{command:?}");
+        let output = command.output().unwrap();
+        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        Self { status: output.status.code().unwrap(), out, err }
+    }
+
+    #[track_caller]
+    pub(crate) fn shows(&self, status: i32, text: &str) -> &Self {
+        let said = if status < 2 { &self.out } else { &self.err };
+        assert!(self.status == status && said.contains(text), "expected {status} and {text:?}: {self:?}");
+        self
+    }
+
+    /// Checks the reason and the length of the order.
+    #[track_caller]
+    pub(crate) fn fails(&self, reason: &str, steps: usize) {
+        self.shows(1, &format!("not yet: {reason}"));
+        assert_eq!(self.out.lines().skip(2).take_while(|line| !line.is_empty()).count(), steps, "{self:?}");
+    }
+}
+
+/// The interpreter itself: the wrapper of a version manager would take most of the time.
+static PYTHON: LazyLock<Option<String>> = LazyLock::new(|| {
+    let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
+});
