@@ -1,0 +1,94 @@
+//! The body of a request. An object becomes a form, and a multipart form if it has a file.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rquickjs::{Object, Result, Value};
+
+use super::call::{Call, bytes, given, is_binary, members, text};
+
+/// What k6 escapes in a form. A space becomes `+`.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b' ');
+/// Ends the text of an object that contains itself.
+const DEPTH_MAX: usize = 8;
+
+/// Returns the body, and the content type of a form.
+pub(super) fn encode<'js>(call: &Call<'js>, body: &Value<'js>) -> Result<(Vec<u8>, Option<String>)> {
+    if body.is_string() || is_binary(body)? {
+        return Ok((bytes(body)?, None));
+    }
+    if !body.is_object() || body.is_array() {
+        return Err(call.error("a body is a string, an ArrayBuffer, or an object with the fields of a form"));
+    }
+    let fields = sorted_members(body)?;
+    if fields.iter().any(|(_, value)| as_file(value).is_some()) {
+        let boundary = uuid::Uuid::new_v4().simple().to_string();
+        return Ok((
+            multipart(&fields, &boundary)?,
+            Some(format!("multipart/form-data; boundary={boundary}")),
+        ));
+    }
+    let escape = |text: &str| utf8_percent_encode(text, ESCAPED).to_string().replace(' ', "+");
+    let mut pairs = Vec::new();
+    for (name, value) in fields {
+        for value in if value.is_array() { value.get()? } else { vec![value] } {
+            pairs.push(format!("{}={}", escape(&name), escape(&field_text(&value, 0)?)));
+        }
+    }
+    Ok((pairs.join("&").into_bytes(), Some("application/x-www-form-urlencoded".to_owned())))
+}
+
+/// `http.file(data, filename, contentType)`
+pub(super) fn file<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let or = |at, default: &str| given(call.arg(at)).map_or_else(|| call.give(default), Ok);
+    let file = Object::new(call.ctx.clone())?;
+    file.set("data", call.arg(0))?;
+    file.set("filename", or(1, "file")?)?;
+    file.set("content_type", or(2, "application/octet-stream")?)?;
+    call.give(file)
+}
+
+fn as_file<'a, 'js>(value: &'a Value<'js>) -> Option<&'a Object<'js>> {
+    let has = |object: &Object, key: &str| object.contains_key(key).unwrap_or(false);
+    value.as_object().filter(|object| has(object, "data") && has(object, "content_type"))
+}
+
+fn multipart(fields: &[(String, Value)], boundary: &str) -> Result<Vec<u8>> {
+    let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    let mut body = Vec::new();
+    for (name, value) in fields {
+        let mut head = format!("--{boundary}\r\nContent-Disposition: form-data; name={}", quote(name));
+        let content = match as_file(value) {
+            Some(file) => {
+                let (name, kind) = (text(&file.get("filename")?)?, text(&file.get("content_type")?)?);
+                head += &format!("; filename={}\r\nContent-Type: {kind}", quote(&name));
+                bytes(&file.get("data")?)?
+            }
+            None => field_text(value, 0)?.into_bytes(),
+        };
+        body.extend([head.as_bytes(), b"\r\n\r\n", &content, b"\r\n"].concat());
+    }
+    body.extend(format!("--{boundary}--\r\n").bytes());
+    Ok(body)
+}
+
+/// A form has no nested values. k6 sends them as Go prints them, and the server must get the same bytes.
+fn field_text(value: &Value, depth: usize) -> Result<String> {
+    if value.is_null() || value.is_undefined() {
+        return Ok("<nil>".to_owned());
+    }
+    if !value.is_object() || depth == DEPTH_MAX {
+        return text(value);
+    }
+    let is_list = value.is_array();
+    let mut parts = Vec::new();
+    for (key, part) in if is_list { members(value)? } else { sorted_members(value)? } {
+        let part = field_text(&part, depth + 1)?;
+        parts.push(if is_list { part } else { format!("{key}:{part}") });
+    }
+    Ok(format!("{}[{}]", if is_list { "" } else { "map" }, parts.join(" ")))
+}
+
+fn sorted_members<'js>(object: &Value<'js>) -> Result<Vec<(String, Value<'js>)>> {
+    let mut members = members(object)?;
+    members.sort_by(|a, b| a.0.cmp(&b.0));
+    Ok(members)
+}

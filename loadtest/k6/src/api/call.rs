@@ -1,0 +1,253 @@
+//! [`Call`]: a call from JavaScript into Rust, and the conversions of its values.
+//!
+//! A Rust closure must not keep a JavaScript value, because the garbage collector cannot see into it.
+
+use std::fmt::Display;
+use std::rc::Rc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rquickjs::function::{Constructor, Rest, This};
+use rquickjs::object::Accessor;
+use rquickjs::{
+    ArrayBuffer, Coerced, Ctx, Error, Exception, Function, IntoJs, Object, Result, TypedArray, Value,
+};
+
+use crate::vu::{Interrupted, Vu};
+use crate::{Exit, limits};
+
+pub(crate) struct Call<'js> {
+    pub(crate) vu: Rc<Vu>,
+    pub(crate) ctx: Ctx<'js>,
+    pub(super) this: Value<'js>,
+    pub(super) args: Vec<Value<'js>>,
+}
+
+/// Functions by name.
+pub(super) type Functions = [(&'static str, for<'js> fn(&Call<'js>) -> Result<Value<'js>>)];
+
+/// Arguments and results.
+impl<'js> Call<'js> {
+    /// Returns a call without arguments.
+    pub(crate) fn new(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> Self {
+        Self {
+            vu: Rc::clone(vu),
+            ctx: ctx.clone(),
+            this: Value::new_undefined(ctx.clone()),
+            args: Vec::new(),
+        }
+    }
+
+    pub(super) fn arg(&self, at: usize) -> Value<'js> {
+        self.args.get(at).cloned().unwrap_or_else(|| Value::new_undefined(self.ctx.clone()))
+    }
+
+    /// Returns an argument as a string, which is empty if the argument is missing.
+    pub(super) fn text(&self, at: usize) -> Result<String> {
+        given(self.arg(at)).as_ref().map_or(Ok(String::new()), text)
+    }
+
+    pub(super) fn number(&self, at: usize) -> Result<f64> {
+        Ok(self.arg(at).get::<Coerced<f64>>()?.0)
+    }
+
+    /// Returns an argument that counts `unit`s. A negative number or NaN counts as 0.
+    pub(super) fn time(&self, at: usize, unit: Duration) -> Result<Duration> {
+        let seconds = self.number(at)?.max(0.0) * unit.as_secs_f64();
+        Ok(Duration::from_secs_f64(seconds.min(limits::DURATION.as_secs_f64())))
+    }
+
+    pub(super) fn json(&self, at: usize) -> Result<serde_json::Value> {
+        to_json(&self.arg(at))?.as_deref().unwrap_or("null").parse().map_err(|error| self.error(error))
+    }
+
+    pub(crate) fn give(&self, value: impl IntoJs<'js>) -> Result<Value<'js>> {
+        value.into_js(&self.ctx)
+    }
+
+    pub(super) fn give_buffer(&self, bytes: &[u8]) -> Result<Value<'js>> {
+        self.give(ArrayBuffer::new_copy(self.ctx.clone(), bytes)?)
+    }
+}
+
+/// Functions and objects for the script.
+impl<'js> Call<'js> {
+    pub(super) fn function(&self, body: impl Fn(&Self) -> Result<Value<'js>> + 'js) -> Result<Function<'js>> {
+        let vu = Rc::clone(&self.vu);
+        Function::new(
+            self.ctx.clone(),
+            move |ctx: Ctx<'js>, this: This<Value<'js>>, args: Rest<Value<'js>>| {
+                let call = Self { vu: Rc::clone(&vu), ctx, this: this.0, args: args.0 };
+                call.check_not_interrupted()?;
+                body(&call)
+            },
+        )
+    }
+
+    /// Returns an object with these functions. One with a capital letter first is a constructor.
+    pub(super) fn object(&self, functions: &Functions) -> Result<Object<'js>> {
+        let object = Object::new(self.ctx.clone())?;
+        self.add_functions(&object, functions)?;
+        Ok(object)
+    }
+
+    pub(super) fn add_functions(&self, object: &Object<'js>, functions: &Functions) -> Result<()> {
+        functions.iter().try_for_each(|&(name, body)| {
+            object.set(name, self.function(body)?.with_constructor(name.starts_with(char::is_uppercase)))
+        })
+    }
+
+    pub(super) fn add_getters(&self, object: &Object<'js>, getters: &Functions) -> Result<()> {
+        getters.iter().try_for_each(|&(name, body)| {
+            let vu = Rc::clone(&self.vu);
+            object.prop(name, Accessor::from(move |ctx: Ctx<'js>| body(&Self::new(&vu, &ctx))).enumerable())
+        })
+    }
+
+    pub(super) fn add_unsupported_members(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
+        names.iter().try_for_each(|&name| {
+            let vu = Rc::clone(&self.vu);
+            let get =
+                move |ctx: Ctx<'js>| Err::<(), _>(Self::new(&vu, &ctx).unsupported(format!("`{name}`")));
+            object.prop(name, Accessor::from(get))
+        })
+    }
+
+    pub(super) fn add_unsupported(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
+        names.iter().try_for_each(|&name| {
+            object.set(name, self.function(move |call| Err(call.unsupported(format!("`{name}()`"))))?)
+        })
+    }
+
+    pub(super) fn proxy(&self, target: impl IntoJs<'js>, traps: Object<'js>) -> Result<Value<'js>> {
+        self.ctx.globals().get::<_, Constructor>("Proxy")?.construct((target, traps))
+    }
+}
+
+/// Errors.
+impl Call<'_> {
+    pub(super) fn error(&self, message: impl Display) -> Error {
+        Exception::throw_message(&self.ctx, &message.to_string())
+    }
+
+    /// Stops the test. After an exception alone, a test that cannot do its work could still pass.
+    pub(super) fn unsupported(&self, what: impl Display) -> Error {
+        self.stop(Exit::Script, format!("{what} is not supported"))
+    }
+
+    pub(super) fn stop(&self, exit: Exit, why: String) -> Error {
+        self.vu.stop(exit.because(format!("{}: {why}", self.place())));
+        Interrupted.into()
+    }
+
+    pub(super) fn warn(&self, message: impl Display) {
+        self.vu.test.warn(format!("{}: {message}", self.place()));
+    }
+
+    pub(crate) fn check_not_interrupted(&self) -> Result<()> {
+        if self.vu.is_interrupted() { Err(Interrupted.into()) } else { Ok(()) }
+    }
+
+    pub(super) fn only_in_init(&self, what: &str) -> Result<()> {
+        let wrong =
+            || self.error(format!("{what} works only in the init context, outside the exported functions"));
+        self.vu.is_in_init.get().then_some(()).ok_or_else(wrong)
+    }
+
+    pub(super) fn not_in_init(&self, what: &str) -> Result<()> {
+        let wrong =
+            || self.error(format!("{what} does not work in the init context: move it into a function"));
+        (!self.vu.is_in_init.get()).then_some(()).ok_or_else(wrong)
+    }
+
+    pub(super) fn check_room_for_event(&self) -> Result<()> {
+        if self.vu.events.borrow().pending() < limits::PENDING_EVENTS {
+            return Ok(());
+        }
+        Err(self.stop(
+            Exit::Script,
+            format!("a VU has at most {} timers and open requests", limits::PENDING_EVENTS),
+        ))
+    }
+
+    pub(super) fn stack(&self) -> String {
+        Exception::from_message(self.ctx.clone(), "").ok().and_then(|error| error.stack()).unwrap_or_default()
+    }
+
+    fn place(&self) -> String {
+        places(&self.stack()).next().unwrap_or(&self.vu.test.sources.main).to_owned()
+    }
+}
+
+impl From<Interrupted> for Error {
+    fn from(_: Interrupted) -> Self {
+        Self::Io(std::io::ErrorKind::Interrupted.into())
+    }
+}
+
+/// Returns `file:line:column` of each frame of a stack, the innermost first.
+pub(crate) fn places(stack: &str) -> impl Iterator<Item = &str> {
+    let frames = stack.lines().filter_map(|line| line.trim().strip_prefix("at "));
+    frames
+        .map(|frame| {
+            frame.strip_suffix(')').and_then(|frame| frame.split_once(" (")).map_or(frame, |parts| parts.1)
+        })
+        .filter(|place| place.ends_with(|c: char| c.is_ascii_digit()))
+}
+
+/// Returns a value unless it is `null` or `undefined`.
+pub(super) fn given(value: Value) -> Option<Value> {
+    (!value.is_null() && !value.is_undefined()).then_some(value)
+}
+
+pub(super) fn is_truthy(value: &Value) -> Result<bool> {
+    Ok(value.get::<Coerced<bool>>()?.0)
+}
+
+pub(super) fn text(value: &Value) -> Result<String> {
+    value.get::<Coerced<rquickjs::String>>()?.0.to_string_lossy()
+}
+
+pub(crate) fn to_json(value: &Value) -> Result<Option<String>> {
+    value.ctx().json_stringify(value)?.map(|json| json.to_string()).transpose()
+}
+
+/// Returns the members of an object, and none of any other value.
+pub(super) fn members<'js>(value: &Value<'js>) -> Result<Vec<(String, Value<'js>)>> {
+    value.as_object().map_or(Ok(Vec::new()), |object| object.props().collect())
+}
+
+pub(super) fn tags(value: &Value) -> Result<Vec<(String, String)>> {
+    members(value)?.into_iter().map(|(name, value)| tag(name, &value)).collect()
+}
+
+pub(super) fn tag(name: String, value: &Value) -> Result<(String, String)> {
+    if value.is_string() || value.is_number() || value.is_bool() {
+        return Ok((name, text(value)?));
+    }
+    Err(Exception::throw_message(
+        value.ctx(),
+        &format!("the tag `{name}` must be a string, a number or a boolean"),
+    ))
+}
+
+pub(super) fn is_binary(value: &Value) -> Result<bool> {
+    let Some(object) = value.as_object() else { return Ok(false) };
+    Ok(object.is_typed_array::<u8>()
+        || object.is_instance_of(value.ctx().globals().get::<_, Value>("ArrayBuffer")?))
+}
+
+/// Returns the content of a string, an `ArrayBuffer` or a `Uint8Array`.
+pub(crate) fn bytes(value: &Value) -> Result<Vec<u8>> {
+    if value.is_string() {
+        return Ok(text(value)?.into_bytes());
+    }
+    if !is_binary(value)? {
+        return Err(Exception::throw_type(value.ctx(), "expected a string or an ArrayBuffer"));
+    }
+    // Reading the engine's memory directly would need `unsafe`.
+    let array: TypedArray<u8> =
+        value.ctx().globals().get::<_, Constructor>("Uint8Array")?.construct((value,))?;
+    let encoded: String = array.as_object().get::<_, Function>("toBase64")?.call((This(array.clone()),))?;
+    BASE64_STANDARD.decode(encoded).map_err(|error| Exception::throw_message(value.ctx(), &error.to_string()))
+}

@@ -1,0 +1,120 @@
+//! Cookie jars, and the cookies of a request and of a response.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use cookie_store::RawCookie;
+use reqwest::Url;
+use reqwest::header::{COOKIE, HeaderMap, SET_COOKIE};
+use rquickjs::object::Property;
+use rquickjs::{Function, Object, Result, Value};
+use serde_json::json;
+
+use super::call::{Call, is_truthy, members, text};
+use crate::http::Jar;
+
+/// A hidden method that passes the jar back to Rust. A class with Rust data would need an `unsafe` trait.
+const SELECT: &str = "__select";
+
+type Method = for<'js> fn(&Call<'js>, &Jar, &Url) -> Result<Value<'js>>;
+
+const METHODS: [(&str, Method); 4] = [
+    ("set", set),
+    ("cookiesForURL", |call, jar, url| {
+        let cookies =
+            jar.borrow().get_request_values(url).map(|(name, value)| (name.into(), value.into())).collect();
+        by_name(call, cookies)
+    }),
+    ("clear", |call, jar, url| remove(call, jar, url, None)),
+    ("delete", |call, jar, url| remove(call, jar, url, Some(call.text(1)?))),
+];
+
+pub(super) fn object<'js>(call: &Call<'js>, jar: &Jar) -> Result<Value<'js>> {
+    let object = Object::new(call.ctx.clone())?;
+    for (name, method) in METHODS {
+        let jar = Rc::clone(jar);
+        let function = call.function(move |call| {
+            method(
+                call,
+                &jar,
+                &Url::parse(&call.text(0)?).map_err(|why| call.error(format!("invalid URL: {why}")))?,
+            )
+        });
+        object.set(name, function?)?;
+    }
+    let jar = Rc::clone(jar);
+    let select = call.function(move |call| {
+        call.vu.selected_jar.set(Some(Rc::clone(&jar)));
+        call.give(())
+    });
+    object.prop(SELECT, Property::from(select?))?;
+    call.give(object)
+}
+
+/// Returns the jar behind a result of [`object`].
+pub(super) fn jar_of<'js>(call: &Call<'js>, object: &Value<'js>) -> Result<Jar> {
+    if let Some(select) = object.as_object().and_then(|object| object.get::<_, Function>(SELECT).ok()) {
+        select.call::<_, ()>(())?;
+    }
+    call.vu.selected_jar.take().ok_or_else(|| call.error("`jar` must be a CookieJar"))
+}
+
+pub(super) fn of_response<'js>(call: &Call<'js>, headers: &HeaderMap) -> Result<Value<'js>> {
+    let cookies =
+        headers.get_all(SET_COOKIE).iter().filter_map(|line| RawCookie::parse(line.to_str().ok()?).ok());
+    let cookies = cookies.map(|cookie| {
+        let fields = json!({
+            "name": cookie.name(),
+            "value": cookie.value_trimmed(),
+            "domain": cookie.domain().unwrap_or_default(),
+            "path": cookie.path().unwrap_or_default(),
+            "http_only": cookie.http_only().unwrap_or(false),
+            "secure": cookie.secure().unwrap_or(false),
+            "max_age": cookie.max_age().map_or(0, |age| age.whole_seconds()),
+            "expires": cookie.expires_datetime().map_or(0, |date| date.unix_timestamp() * 1000),
+        });
+        (cookie.name().to_owned(), fields)
+    });
+    by_name(call, cookies.collect())
+}
+
+pub(super) fn of_request<'js>(call: &Call<'js>, headers: &HeaderMap) -> Result<Value<'js>> {
+    let line = headers.get(COOKIE).and_then(|line| line.to_str().ok()).unwrap_or_default();
+    let cookies = RawCookie::split_parse(line).flatten().map(|cookie| {
+        (
+            cookie.name().to_owned(),
+            json!({ "name": cookie.name(), "value": cookie.value(), "replace": false }),
+        )
+    });
+    by_name(call, cookies.collect())
+}
+
+/// Returns an object with a list for each name.
+fn by_name<'js>(call: &Call<'js>, cookies: Vec<(String, serde_json::Value)>) -> Result<Value<'js>> {
+    let mut lists: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for (name, cookie) in cookies {
+        lists.entry(name).or_default().push(call.ctx.json_parse(cookie.to_string())?);
+    }
+    call.give(lists)
+}
+
+fn set<'js>(call: &Call<'js>, jar: &Jar, url: &Url) -> Result<Value<'js>> {
+    let mut line = format!("{}={}", call.text(1)?, call.text(2)?);
+    for (name, value) in members(&call.arg(3))? {
+        if is_truthy(&value)? {
+            line += &format!("; {}={}", name.replace("max_age", "max-age").replace('_', ""), text(&value)?);
+        }
+    }
+    // As in k6, a cookie that has expired or is for another domain is left out.
+    let _ = jar.borrow_mut().parse(&line, url);
+    call.give(())
+}
+
+fn remove<'js>(call: &Call<'js>, jar: &Jar, url: &Url, name: Option<String>) -> Result<Value<'js>> {
+    let mut jar = jar.borrow_mut();
+    let cookies: Vec<_> = jar.matches(url).into_iter().cloned().collect();
+    for cookie in cookies.iter().filter(|cookie| name.as_ref().is_none_or(|name| name == cookie.name())) {
+        jar.remove(&String::from(&cookie.domain), &cookie.path, cookie.name());
+    }
+    call.give(())
+}

@@ -1,0 +1,111 @@
+//! What a script can use without an import: `__ENV`, `__VU`, `console`, `open`, timers and `crypto`.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rquickjs::{Ctx, Object, Persistent, Result, Value};
+
+use super::call::{Call, Functions, places, text, to_json};
+use super::{BuiltIn, crypto};
+use crate::event_loop::Timer;
+use crate::sources;
+use crate::test::Test;
+use crate::vu::Vu;
+
+pub(super) const TIMERS: &Functions = &[
+    ("setTimeout", |call| set_timer(call, false)),
+    ("setInterval", |call| set_timer(call, true)),
+    ("clearTimeout", clear_timer),
+    ("clearInterval", clear_timer),
+];
+
+const CONSOLE: &Functions = &[
+    ("log", |call| log(call, "INFO")),
+    ("info", |call| log(call, "INFO")),
+    ("warn", |call| log(call, "WARN")),
+    ("error", |call| log(call, "ERRO")),
+    // k6 shows this level only with --verbose.
+    ("debug", |call| call.give(())),
+];
+
+pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
+    let (call, globals) = (Call::new(vu, ctx), ctx.globals());
+    set_env(&vu.test, ctx, &[])?;
+    globals.set("__VU", vu.id)?;
+    globals.set("global", globals.clone())?;
+    globals.set("console", call.object(CONSOLE)?)?;
+    globals.set("crypto", crypto::global(&call)?)?;
+    call.add_functions(&globals, TIMERS)?;
+    call.add_functions(&globals, &[("open", open), ("require", require)])?;
+    // The engine takes its seed from the clock, so two VUs could draw the same numbers.
+    let random: &Functions = &[("random", |call| call.give(call.vu.random.borrow_mut().random::<f64>()))];
+    call.add_functions(&globals.get("Math")?, random)
+}
+
+/// Sets `__ENV` to the variables of the test and those of a scenario.
+pub(crate) fn set_env(test: &Test, ctx: &Ctx, of_scenario: &[(String, String)]) -> Result<()> {
+    let env = Object::new(ctx.clone())?;
+    for (name, value) in test.env.iter().chain(of_scenario.iter().map(|pair| (&pair.0, &pair.1))) {
+        env.set(name, value)?;
+    }
+    ctx.globals().set("__ENV", env)
+}
+
+fn log<'js>(call: &Call<'js>, level: &str) -> Result<Value<'js>> {
+    let show = |value: &Value| {
+        if value.is_function() {
+            return Ok("[object Function]".to_owned());
+        }
+        if value.is_object() && !value.is_error() {
+            match to_json(value) {
+                Ok(Some(json)) => return Ok(json),
+                // An object that contains itself has no JSON.
+                _ => drop(call.ctx.catch()),
+            }
+        }
+        text(value)
+    };
+    call.vu.test.log(level, call.args.iter().map(show).collect::<Result<Vec<_>>>()?.join(" "));
+    call.give(())
+}
+
+fn open<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    call.only_in_init("open()")?;
+    let (files, stack) = (&call.vu.test.sources, call.stack());
+    // The path is relative to the module whose init code runs, which is the outermost frame.
+    let module = places(&stack).last().and_then(|place| place.rsplitn(3, ':').last()).unwrap_or(&files.main);
+    let content = files.data(&sources::beside(module, &call.text(0)?)).map_err(|why| call.error(why))?;
+    if call.text(1)? == "b" {
+        call.give_buffer(&content)
+    } else {
+        call.give(&*String::from_utf8_lossy(&content))
+    }
+}
+
+fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    call.only_in_init("require()")?;
+    let name = call.text(0)?;
+    match super::find(&name) {
+        Some(BuiltIn::Native(build)) => call.give(build(call)?),
+        _ => Err(call.unsupported(format!("`require('{name}')`"))),
+    }
+}
+
+fn set_timer<'js>(call: &Call<'js>, repeats: bool) -> Result<Value<'js>> {
+    call.check_room_for_event()?;
+    let callback = call.arg(0).into_function().ok_or_else(|| call.error("a timer needs a function"))?;
+    let timer = Timer {
+        callback: Persistent::save(&call.ctx, callback),
+        arguments: Persistent::save(&call.ctx, call.args.get(2..).unwrap_or_default().to_vec()),
+        delay: call.time(1, Duration::from_millis(1))?,
+        repeats,
+    };
+    call.give(call.vu.events.borrow_mut().set_timer(timer))
+}
+
+fn clear_timer<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let id = call.number(0)? as u32;
+    call.vu.events.borrow_mut().clear_timer(id);
+    call.give(())
+}

@@ -1,0 +1,42 @@
+//! The module `k6/metrics`.
+
+use rquickjs::{Object, Result, Value};
+
+use super::call::{Call, is_truthy, tags, text};
+use crate::metrics::{Kind, Unit};
+
+pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
+    call.object(&[
+        ("Counter", |call| declare(call, Kind::Counter)),
+        ("Gauge", |call| declare(call, Kind::Gauge)),
+        ("Rate", |call| declare(call, Kind::Rate)),
+        ("Trend", |call| declare(call, Kind::Trend)),
+    ])
+}
+
+fn declare<'js>(call: &Call<'js>, kind: Kind) -> Result<Value<'js>> {
+    call.only_in_init("declaring a metric")?;
+    let name = call.text(0)?;
+    let unit = if is_truthy(&call.arg(1))? { Unit::Time } else { Unit::Default };
+    let declared = call.vu.test.metrics.lock().declare(&name, kind, unit);
+    let id = declared.map_err(|why| call.error(why))?;
+    let metric = Object::new(call.ctx.clone())?;
+    metric.set("name", &name)?;
+    let add = call.function(move |call| {
+        call.not_in_init("adding to a metric")?;
+        let value = call.number(0)?;
+        if value.is_nan() || call.arg(0).is_null() {
+            let mistake =
+                format!("the metric `{name}` needs a number or a boolean, not {:.60}", text(&call.arg(0))?);
+            if call.vu.test.options().http.throws {
+                return Err(call.error(mistake));
+            }
+            call.warn(mistake);
+            return call.give(false);
+        }
+        call.vu.record_with(&tags(&call.arg(1))?, |metrics, tags| metrics.add(id, value, tags));
+        call.give(true)
+    });
+    metric.set("add", add?)?;
+    call.give(metric)
+}

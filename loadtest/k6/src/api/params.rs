@@ -1,0 +1,123 @@
+//! Reads the arguments of a request.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rquickjs::{Coerced, Object, Result, Value};
+
+use super::call::{Call, given, is_truthy, members, tags, text};
+use super::{body, cookies, response};
+use crate::http::{BodyType, Cookie, Expected, NoResponse, Params};
+use crate::options::parse_duration;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Reads URL, body and parameters. As in k6, a mistake in them gives a response with an error, not an exception.
+pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
+    call.not_in_init("a request")?;
+    let (vu, options) = (&call.vu, &call.vu.test.options().http);
+    let mut params = Params {
+        method: method.to_owned(),
+        url: String::new(),
+        body: Bytes::new(),
+        headers: vec![("user-agent".to_owned(), options.user_agent.clone())],
+        cookies: Vec::new(),
+        jar: Rc::clone(&vu.jar),
+        tags: vu.tags.borrow().iter().map(|(name, value)| (name.clone(), value.clone())).collect(),
+        timeout: TIMEOUT,
+        redirects: options.max_redirects,
+        body_type: if options.discards_bodies { BodyType::None } else { BodyType::Text },
+        expected: vu.expected.borrow().clone(),
+        throws: options.throws,
+        is_blocking: false,
+        mistake: None,
+    };
+    match fill(call, &mut params, args) {
+        Err(error) if error.is_exception() && !vu.is_interrupted() => {
+            params.mistake = Some(NoResponse::other(text(&call.ctx.catch())?));
+        }
+        result => result?,
+    }
+    Ok(params)
+}
+
+fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value<'js>; 3]) -> Result<()> {
+    params.url = match url.as_object() {
+        Some(template) if template.contains_key("clean_url")? => {
+            params.tags.push(("name".to_owned(), response::without_login(&text(&template.get("name")?)?)));
+            template.get("url")?
+        }
+        _ if url.is_string() => text(&url)?,
+        _ => return Err(call.error(format!("invalid URL: expected a string, found {}", url.type_name()))),
+    };
+    if let Some(content) = given(content) {
+        let (bytes, content_type) = body::encode(call, &content)?;
+        params.body = bytes.into();
+        params.headers.extend(content_type.map(|value| ("content-type".to_owned(), value)));
+    }
+    members(&rest)?.into_iter().try_for_each(|(name, value)| set(call, params, &name, value))
+}
+
+fn set<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>) -> Result<()> {
+    match name {
+        "responseCallback" => params.expected = expected(call, value)?,
+        _ if value.is_undefined() || value.is_null() => {}
+        "headers" => {
+            for (name, value) in members(&value)? {
+                params.headers.push((name, text(&value)?));
+            }
+        }
+        "cookies" => {
+            for (name, cookie) in members(&value)? {
+                let (value, replaces) = match cookie.as_object() {
+                    Some(cookie) => (cookie.get("value")?, is_truthy(&cookie.get("replace")?)?),
+                    None => (cookie, false),
+                };
+                params.cookies.push(Cookie { name, value: text(&value)?, replaces });
+            }
+        }
+        "jar" => params.jar = cookies::jar_of(call, &value)?,
+        "tags" => params.tags.extend(tags(&value)?),
+        "timeout" => params.timeout = parse_duration(&text(&value)?).map_err(|why| call.error(why))?,
+        "redirects" => params.redirects = value.get::<Coerced<f64>>()?.0 as u64,
+        "throw" => params.throws = is_truthy(&value)?,
+        "responseType" => {
+            params.body_type = match text(&value)?.as_str() {
+                "text" => BodyType::Text,
+                "binary" => BodyType::Binary,
+                "none" => BodyType::None,
+                _ => return Err(call.error("responseType is text, binary or none")),
+            }
+        }
+        "auth" | "compression" => match text(&value)?.as_str() {
+            "" | "basic" => {}
+            value => return Err(call.unsupported(format!("`{name}: '{value}'`"))),
+        },
+        _ => call.warn(format!("the request parameter `{name}` has no effect")),
+    }
+    Ok(())
+}
+
+/// `http.expectedStatuses(200, { min: 400, max: 409 })`
+pub(super) fn expected_statuses<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let range = |status: &Value<'js>| match status.as_object() {
+        Some(range) => Some(vec![range.get::<_, u16>("min").ok()?, range.get("max").ok()?]),
+        None => Some(vec![status.get().ok()?; 2]),
+    };
+    let ranges = call.args.iter().map(range).collect::<Option<Vec<_>>>().filter(|ranges| !ranges.is_empty());
+    let ranges =
+        ranges.ok_or_else(|| call.error("expectedStatuses() needs statuses, or ranges with min and max"))?;
+    let object = Object::new(call.ctx.clone())?;
+    object.set("bounds", ranges.concat())?;
+    call.give(object)
+}
+
+/// Reads the result of [`expected_statuses`], or `null`.
+pub(super) fn expected<'js>(call: &Call<'js>, callback: Value<'js>) -> Result<Option<Expected>> {
+    let Some(callback) = given(callback) else { return Ok(None) };
+    let bounds = callback.as_object().and_then(|callback| callback.get::<_, Vec<u16>>("bounds").ok());
+    let bounds =
+        bounds.ok_or_else(|| call.error("a response callback is null or comes from expectedStatuses()"))?;
+    Ok(Some(bounds.chunks_exact(2).map(|range| range[0]..=range[1]).collect()))
+}

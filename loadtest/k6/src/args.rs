@@ -1,0 +1,94 @@
+//! The flags of a test. They have the names of k6's flags.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::FalseyValueParser;
+
+use crate::options::parse_duration;
+
+/// A script, and the flags that replace its options.
+#[derive(Debug, Clone, clap::Parser)]
+#[command(args_override_self = true)]
+pub struct RunArgs {
+    /// The k6 script, or - for the standard input
+    pub script: PathBuf,
+
+    /// Add a variable to __ENV; repeatable
+    #[arg(short, long, env = "LOADTEST_ENV", hide_env_values = true, value_name = "NAME=VALUE")]
+    pub env: Vec<String>,
+
+    /// Number of virtual users (VUs)
+    #[arg(short = 'u', long, env = "LOADTEST_VUS")]
+    pub vus: Option<u64>,
+
+    /// Duration of the test, such as 30s or 1m30s
+    #[arg(short, long, env = "LOADTEST_DURATION", value_parser = time)]
+    pub duration: Option<Duration>,
+
+    /// Iterations that all VUs share
+    #[arg(short, long, env = "LOADTEST_ITERATIONS")]
+    pub iterations: Option<u64>,
+
+    /// Add a stage, such as 10s:50; repeatable
+    #[arg(short, long, env = "LOADTEST_STAGES", value_name = "DURATION:VUS")]
+    pub stage: Vec<String>,
+
+    /// Add a tag to all samples; repeatable
+    #[arg(long, env = "LOADTEST_TAG", value_name = "NAME=VALUE")]
+    pub tag: Vec<String>,
+
+    /// Write the summary to this file, as JSON
+    #[arg(long, env = "K6_SUMMARY_EXPORT", value_name = "FILE")]
+    pub summary_export: Option<PathBuf>,
+
+    /// What the summary shows of a trend, such as avg,p(99),count
+    #[arg(long, env = "LOADTEST_SUMMARY_TREND_STATS", value_name = "LIST")]
+    pub summary_trend_stats: Option<String>,
+
+    /// Write the report of goose to this file: .html, .md or .json; repeatable
+    #[arg(long, env = "LOADTEST_REPORT_FILE", value_name = "FILE")]
+    pub report_file: Vec<String>,
+
+    /// Show no description of the test and no progress
+    #[arg(short, long, env = "LOADTEST_QUIET", value_parser = FalseyValueParser::new())]
+    pub quiet: bool,
+
+    /// Ignore the thresholds
+    #[arg(long, env = "K6_NO_THRESHOLDS", value_parser = FalseyValueParser::new())]
+    pub no_thresholds: bool,
+
+    /// Accept any certificate of a server
+    #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY", value_parser = FalseyValueParser::new())]
+    pub insecure_skip_tls_verify: bool,
+
+    /// Stop the test if a VU computes for this long without a request or a sleep
+    #[arg(long, env = "LOADTEST_BUSY_LIMIT", value_name = "TIME", default_value = "20s", value_parser = time)]
+    pub busy_limit: Duration,
+
+    /// Stop the test if the process uses more memory than this (measured on Linux)
+    #[arg(long, env = "LOADTEST_MEMORY_LIMIT_MIB", value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u32).range(64..))]
+    pub memory_limit_mib: u32,
+
+    /// For command lines of k6: the output never has colors
+    #[arg(long, env = "K6_NO_COLOR", value_parser = FalseyValueParser::new())]
+    no_color: bool,
+
+    /// For command lines of k6: no usage report is ever sent
+    #[arg(long, env = "K6_NO_USAGE_REPORT", value_parser = FalseyValueParser::new())]
+    no_usage_report: bool,
+}
+
+/// Splits each `NAME=VALUE`. A name alone has an empty value.
+pub(crate) fn pairs(flags: &[String]) -> impl Iterator<Item = (String, String)> {
+    let pairs = flags.iter().map(|flag| flag.split_once('=').unwrap_or((flag, "")));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned()))
+}
+
+/// A number alone means milliseconds in a script. On a command line, that would surprise.
+fn time(text: &str) -> Result<Duration, String> {
+    match text.trim().parse::<f64>() {
+        Ok(_) => Err(format!("add a unit, as in {text}s")),
+        Err(_) => parse_duration(text),
+    }
+}

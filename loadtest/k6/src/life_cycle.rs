@@ -1,0 +1,169 @@
+//! The steps of a test: read the options, start goose and the VUs, `setup`, the scenarios, `teardown`, the summary.
+//!
+//! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use rquickjs::{Function, Value};
+
+use crate::metrics::BuiltIn;
+use crate::options::{Executor, Options};
+use crate::schedule::{self, Assignment};
+use crate::script::{self, Script};
+use crate::test::{self, Test};
+use crate::vu::{OnStop, Vu};
+use crate::{Exit, Failure, Outcome, api, executor, http, limits, monitor, summary};
+
+pub(crate) fn run(test: &Arc<Test>) -> Result<Outcome, Failure> {
+    let options = script::load(Vu::new(test, 0, OnStop::Interrupt), read_options)?;
+    let options = test.options.get_or_init(|| options);
+    let vus = schedule::assign(&options.scenarios);
+    let vus_max = count_vus(test, vus.len())?;
+    monitor::describe(test, vus_max);
+
+    let (users, goose) = http::start_goose(test, vus_max)?;
+    let users = test.users.get_or_init(|| users);
+    run_phases(test, vus);
+    test.took.get_or_init(|| test.elapsed());
+    // k6 has its first sample after one second. The monitor may have been too late for it.
+    if test.elapsed().as_secs() >= 1 && test.metrics.lock().all[BuiltIn::Vus as usize].series[0].samples == 0
+    {
+        monitor::sample_vus(test);
+    }
+    test.bar.finish_and_clear();
+    // goose ends last, because `handleSummary` may send requests.
+    let outcome = if test.began.get().is_some() { judge(test) } else { Outcome::default() };
+    users.end();
+    test::join(goose).unwrap_or_else(|failure| test.stop(failure));
+    Ok(Outcome { failure: test.check().err(), ..outcome })
+}
+
+fn read_options(script: &Script) -> Result<Options, Failure> {
+    let test = &script.vu.test;
+    let (json, functions) = script.attempt(|| {
+        // JSON would turn NaN into null, and a mistake into a default.
+        let keep_nan: Function = script
+            .ctx
+            .eval("(_, value) => typeof value === 'number' && !isFinite(value) ? `${value}` : value")?;
+        let json =
+            script.ctx.json_stringify_replacer(script.exports.get::<_, Value>("options")?, keep_nan)?;
+        let exports = script.exports.props().collect::<rquickjs::Result<Vec<(String, Value)>>>()?;
+        let functions: Vec<_> =
+            exports.into_iter().filter(|(_, value)| value.is_function()).map(|(name, _)| name).collect();
+        Ok((json.map(|json| json.to_string()).transpose()?, functions))
+    })?;
+    if functions.is_empty() {
+        let advice = "add `export default function () { … }`";
+        return Err(Exit::Other.because(format!("{} exports no function: {advice}", test.sources.main)));
+    }
+    let exported = serde_json::from_str(json.as_deref().unwrap_or("{}")).map_err(|_| {
+        Exit::Options.because(format!("{}: `options` must be an object", test.sources.locate(&["options"])))
+    })?;
+    Options::read(test, exported, &functions)
+}
+
+/// Returns the planned VUs plus those that arrival rates may add.
+fn count_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
+    let too_many = |option: &str, vus: usize| {
+        format!(
+            "{}: {vus} VUs are too many: at most {}",
+            test.sources.locate(&["options", option]),
+            limits::VUS
+        )
+    };
+    if planned > limits::VUS {
+        return Err(Exit::Options.because(too_many("scenarios", planned)));
+    }
+    let wanted = test.options().scenarios.iter().fold(planned, |vus, scenario| match &scenario.executor {
+        Executor::Arrivals(rate) => vus.saturating_add(rate.extra_vus),
+        _ => vus,
+    });
+    if wanted > limits::VUS {
+        test.warn(too_many("maxVUs", wanted) + " will run");
+    }
+    Ok(wanted.min(limits::VUS))
+}
+
+fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
+    let options = test.options();
+    let stop = |failure| test.stop(failure);
+    let mut threads = Vec::new();
+    let started = executor::start_vus(test, vus, &mut threads).and_then(|()| {
+        test.began.get_or_init(Instant::now);
+        test.record(&[(BuiltIn::DataSent, 0.0), (BuiltIn::DataReceived, 0.0)], None);
+        let data = options.setup.map(|timeout| setup(test, timeout)).transpose()?;
+        executor::start_scenarios(test, data.flatten(), &mut threads)
+    });
+    started.unwrap_or_else(stop);
+    test::join_all(threads).unwrap_or_else(stop);
+    let Some(load) = test.load.get() else { return };
+    load.finish(test).unwrap_or_else(stop);
+    if let Some(Err(failure)) = options.teardown.map(|timeout| teardown(test, timeout, load.data.as_deref()))
+    {
+        if test.check().is_err_and(|first| first.message != failure.message) {
+            test.log("ERRO", &failure.message);
+        }
+        stop(failure);
+    }
+}
+
+/// Returns the data for the VUs, as JSON.
+fn setup(test: &Arc<Test>, timeout: Duration) -> Result<Option<String>, Failure> {
+    script::load(Vu::new(test, 0, OnStop::Interrupt), |script| {
+        let data = call_phase(script, "setup", None, timeout, Exit::SetupTimeout)?;
+        script.attempt(|| api::to_json(&data))
+    })
+}
+
+fn teardown(test: &Arc<Test>, timeout: Duration, data: Option<&str>) -> Result<(), Failure> {
+    script::load(Vu::new(test, 0, OnStop::Continue), |script| {
+        call_phase(script, "teardown", data, timeout, Exit::TeardownTimeout).map(drop)
+    })
+}
+
+/// Returns the text for each destination, or `None` for the usual summary.
+fn handle_summary(test: &Arc<Test>, data: &serde_json::Value) -> Result<Option<summary::Outputs>, Failure> {
+    script::load(Vu::new(test, 0, OnStop::Continue), |script| {
+        let outputs =
+            call_phase(script, "handleSummary", Some(&data.to_string()), limits::INIT_TIME, Exit::Script)?;
+        let Some(outputs) = outputs.as_object() else { return Ok(None) };
+        let outputs =
+            outputs.props().map(|output| output.and_then(|(to, content)| Ok((to, api::bytes(&content)?))));
+        script.attempt(|| outputs.collect()).map(Some)
+    })
+}
+
+fn call_phase<'js>(
+    script: &Script<'js>,
+    name: &str,
+    data: Option<&str>,
+    timeout: Duration,
+    on_timeout: Exit,
+) -> Result<Value<'js>, Failure> {
+    script.vu.reset_tags(&format!("::{name}"));
+    let late = on_timeout.because(format!("{name}() has not ended within its timeout of {timeout:?}"));
+    let result = script.call(name, script.parse(data)?, Instant::now() + timeout);
+    result.map_err(|ended| ended.into_failure(&script.vu, late))
+}
+
+fn judge(test: &Arc<Test>) -> Outcome {
+    let thresholds = test.options().thresholds.iter();
+    let verdicts: Vec<_> =
+        thresholds.map(|rule| rule.judge(&mut test.metrics.lock(), test.elapsed())).collect();
+    let data = summary::data(test, &verdicts);
+    let custom = if test.options().has_handle_summary { handle_summary(test, &data) } else { Ok(None) };
+    let custom = custom.inspect_err(|failure| test.log("ERRO", &failure.message)).unwrap_or_default();
+    let summary = summary::write(test, data, &verdicts, custom);
+
+    let missed: Vec<_> = verdicts.iter().filter(|verdict| !verdict.is_met).map(ToString::to_string).collect();
+    if test.is_marked_failed.load(Relaxed) {
+        test.stop(Exit::MarkedFailed.because("the script has marked the test as failed"));
+    }
+    if !missed.is_empty() {
+        test.stop(Exit::Thresholds.because(format!("thresholds missed: {}", missed.join(", "))));
+    }
+    let broken_iterations = test.counts.thrown.load(Relaxed) + test.counts.interrupted.load(Relaxed);
+    Outcome { failure: test.check().err(), summary, broken_iterations }
+}

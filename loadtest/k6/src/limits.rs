@@ -1,0 +1,27 @@
+//! The limits of a test. `docs/load-tests.md` lists them, and [`crate::RunArgs`] has two more that a user can change.
+
+use std::time::Duration;
+
+pub(crate) const MIB: usize = 1024 * 1024;
+
+/// Each VU is a thread with four memory mappings, of the 65,530 that Linux allows by default.
+pub(crate) const VUS: usize = 10_000;
+pub(crate) const SCENARIOS: usize = 200;
+/// Stages of all scenarios together.
+pub(crate) const STAGES: usize = 1000;
+pub(crate) const ARRIVALS_PER_S: f64 = 1e6;
+pub(crate) const DURATION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// The time for the init code of one VU, and for `handleSummary`.
+pub(crate) const INIT_TIME: Duration = Duration::from_secs(120);
+
+pub(crate) const SCRIPT_BYTES: usize = 4 * MIB;
+/// A file of `open`, or the body of a response.
+pub(crate) const DATA_BYTES: usize = 64 * MIB;
+pub(crate) const VU_HEAP_BYTES: usize = 512 * MIB;
+pub(crate) const JS_STACK_BYTES: usize = 3 * MIB;
+/// More than the engine may use, so that endless recursion is an exception and does not end the process.
+pub(crate) const THREAD_STACK_BYTES: usize = JS_STACK_BYTES + MIB;
+/// Timers and asynchronous requests of one VU.
+pub(crate) const PENDING_EVENTS: usize = 10_000;
+/// Request names in the report of goose, which keeps histograms for each.
+pub(crate) const REPORT_NAMES: usize = 100;

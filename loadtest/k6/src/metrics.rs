@@ -1,0 +1,237 @@
+//! The metrics and checks of a test.
+//!
+//! Tags are not stored. A metric has one series for all its samples, and one for each selection of tags that a threshold
+//! names. A trend keeps every value, so its percentiles are exact.
+
+use std::time::Duration;
+
+use indexmap::IndexMap;
+
+/// The tags of a sample. If a name occurs twice, the later value counts.
+pub(crate) type Tags<'a> = [(&'a str, &'a str)];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Counter,
+    Gauge,
+    Rate,
+    Trend,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unit {
+    Default,
+    Time,
+    Data,
+}
+
+/// The position of a metric in [`Metrics::all`].
+pub(crate) type Id = usize;
+
+macro_rules! built_in {
+    ($($variant:ident $name:literal $kind:ident $unit:ident,)*) => {
+        /// The metrics that every test has. The value of a variant is its [`Id`].
+        #[derive(Clone, Copy)]
+        pub(crate) enum BuiltIn { $($variant,)* }
+        pub(crate) const BUILT_IN: &[(&str, Kind, Unit)] = &[$(($name, Kind::$kind, Unit::$unit),)*];
+    };
+}
+
+built_in! {
+    Checks "checks" Rate Default,
+    GroupDuration "group_duration" Trend Time,
+    Iterations "iterations" Counter Default,
+    IterationDuration "iteration_duration" Trend Time,
+    DroppedIterations "dropped_iterations" Counter Default,
+    Vus "vus" Gauge Default,
+    VusMax "vus_max" Gauge Default,
+    Requests "http_reqs" Counter Default,
+    Failed "http_req_failed" Rate Default,
+    RequestDuration "http_req_duration" Trend Time,
+    Blocked "http_req_blocked" Trend Time,
+    Connecting "http_req_connecting" Trend Time,
+    Waiting "http_req_waiting" Trend Time,
+    Receiving "http_req_receiving" Trend Time,
+    DataSent "data_sent" Counter Data,
+    DataReceived "data_received" Counter Data,
+}
+
+pub(crate) struct Metrics {
+    pub(crate) all: IndexMap<String, Metric>,
+    /// The checks of each group, by the group's path.
+    pub(crate) groups: IndexMap<String, IndexMap<String, Check>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Check {
+    pub(crate) passes: u64,
+    pub(crate) fails: u64,
+}
+
+pub(crate) struct Metric {
+    pub(crate) kind: Kind,
+    pub(crate) unit: Unit,
+    /// The first one has all samples.
+    pub(crate) series: Vec<Series>,
+}
+
+#[derive(Default)]
+pub(crate) struct Series {
+    pub(crate) name: String,
+    tags: Vec<(String, String)>,
+    /// The summary shows a series that the thresholds name, also if it has no sample.
+    pub(crate) is_watched: bool,
+    pub(crate) samples: u64,
+    pub(crate) nonzero: u64,
+    sum: f64,
+    min: f64,
+    max: f64,
+    last: f64,
+    values: Vec<f64>,
+}
+
+/// A number that describes a series.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Stat {
+    Count,
+    Rate,
+    Value,
+    Avg,
+    Min,
+    Max,
+    Percentile(f64),
+}
+
+impl Metrics {
+    pub(crate) fn new() -> Self {
+        let all = BUILT_IN.iter().map(|&(name, kind, unit)| (name.to_owned(), Metric::new(name, kind, unit)));
+        let mut metrics = Self { all: all.collect(), groups: IndexMap::new() };
+        let expected = vec![("expected_response".to_owned(), "true".to_owned())];
+        metrics.all[BuiltIn::RequestDuration as Id]
+            .select("http_req_duration{expected_response:true}", expected);
+        metrics
+    }
+
+    /// Returns the metric of this name. Each VU declares the same ones.
+    pub(crate) fn declare(&mut self, name: &str, kind: Kind, unit: Unit) -> Result<Id, String> {
+        let has_valid_letters = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        if !has_valid_letters || !(2..=128).contains(&name.len()) || name.starts_with(char::is_numeric) {
+            return Err(format!(
+                "`{name:.60}` is not a metric name: use 2 to 128 ASCII letters, digits and _, and no digit first"
+            ));
+        }
+        let entry = self.all.entry(name.to_owned());
+        let id = entry.index();
+        match entry.or_insert_with(|| Metric::new(name, kind, unit)) {
+            metric if (metric.kind, metric.unit) == (kind, unit) => Ok(id),
+            _ => Err(format!("the metric `{name}` already exists with another type or unit")),
+        }
+    }
+
+    pub(crate) fn add(&mut self, id: Id, value: f64, tags: &Tags) {
+        let metric = &mut self.all[id];
+        let has = |(name, value): &(String, String)| {
+            tags.iter().rfind(|tag| tag.0 == name).is_some_and(|tag| tag.1 == value)
+        };
+        for series in metric.series.iter_mut().filter(|series| series.tags.iter().all(has)) {
+            series.add(metric.kind, value);
+        }
+    }
+
+    pub(crate) fn add_built_in(&mut self, samples: &[(BuiltIn, f64)], tags: &Tags) {
+        for &(metric, value) in samples {
+            self.add(metric as Id, value, tags);
+        }
+    }
+
+    pub(crate) fn add_check(&mut self, group: &str, name: &str, passed: bool) {
+        let check = self.group(group).entry(name.to_owned()).or_default();
+        *(if passed { &mut check.passes } else { &mut check.fails }) += 1;
+    }
+
+    /// Returns the checks of a group, and creates the group and its parents if they are new.
+    pub(crate) fn group(&mut self, path: &str) -> &mut IndexMap<String, Check> {
+        if !self.groups.contains_key(path) {
+            if let Some((parent, _)) = path.rsplit_once("::") {
+                self.group(parent);
+            }
+            self.groups.insert(path.to_owned(), IndexMap::new());
+        }
+        &mut self.groups[path]
+    }
+}
+
+impl Metric {
+    fn new(name: &str, kind: Kind, unit: Unit) -> Self {
+        Self { kind, unit, series: vec![Series { name: name.to_owned(), ..Series::default() }] }
+    }
+
+    /// Returns the position of the series with these tags, and creates it if it is new.
+    pub(crate) fn select(&mut self, name: &str, mut tags: Vec<(String, String)>) -> usize {
+        tags.sort();
+        self.series.iter().position(|series| series.tags == tags).unwrap_or_else(|| {
+            self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
+            self.series.len() - 1
+        })
+    }
+}
+
+impl Series {
+    fn add(&mut self, kind: Kind, value: f64) {
+        if self.samples == 0 {
+            (self.min, self.max) = (value, value);
+        }
+        (self.min, self.max, self.last) = (self.min.min(value), self.max.max(value), value);
+        self.samples += 1;
+        self.nonzero += u64::from(value != 0.0);
+        self.sum += value;
+        if kind == Kind::Trend {
+            self.values.push(value);
+        }
+    }
+
+    /// Every stat of an empty series is 0.
+    pub(crate) fn stat(&mut self, kind: Kind, stat: Stat, elapsed: Duration) -> f64 {
+        match (stat, kind) {
+            _ if self.samples == 0 => 0.0,
+            (Stat::Count, Kind::Counter) => self.sum,
+            (Stat::Count, _) => self.samples as f64,
+            (Stat::Rate, Kind::Counter) => self.sum / elapsed.as_secs_f64(),
+            (Stat::Rate, _) => self.nonzero as f64 / self.samples as f64,
+            (Stat::Value, _) => self.last,
+            (Stat::Avg, _) => self.sum / self.samples as f64,
+            (Stat::Min, _) => self.min,
+            (Stat::Max, _) => self.max,
+            (Stat::Percentile(percent), _) => {
+                // Interpolates between the two nearest values. Finding them needs no full sort.
+                let rank = percent / 100.0 * (self.values.len() - 1) as f64;
+                let (_, &mut low, above) = self.values.select_nth_unstable_by(rank as usize, f64::total_cmp);
+                let high = above.iter().copied().reduce(f64::min).unwrap_or(low);
+                low + (high - low) * rank.fract()
+            }
+        }
+    }
+}
+
+impl Stat {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "count" => Self::Count,
+            "rate" => Self::Rate,
+            "value" => Self::Value,
+            "avg" => Self::Avg,
+            "min" => Self::Min,
+            "max" => Self::Max,
+            "med" => Self::Percentile(50.0),
+            _ => {
+                let percent = name.strip_prefix("p(")?.strip_suffix(')')?.parse().ok();
+                Self::Percentile(percent.filter(|percent| (0.0..=100.0).contains(percent))?)
+            }
+        })
+    }
+}
+
+/// Converts a time to the unit of all time metrics.
+pub(crate) fn ms(time: Duration) -> f64 {
+    time.as_nanos() as f64 / 1e6
+}

@@ -1,0 +1,110 @@
+//! Watches a test from outside: shows the progress, samples the VUs, and stops the test for a signal, for too much
+//! memory, or for a threshold with `abortOnFail`.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::Exit;
+use crate::metrics::BuiltIn;
+use crate::test::Test;
+
+const TICK: Duration = Duration::from_millis(50);
+/// Seconds between two looks at the thresholds, as in k6.
+const THRESHOLDS_EVERY_S: u64 = 2;
+/// Seconds between two lines of progress if there is no terminal.
+const LOG_EVERY_S: u64 = 10;
+
+pub(crate) fn bar(is_quiet: bool) -> ProgressBar {
+    let style =
+        ProgressStyle::with_template("[{bar:24}] {pos:>3}% {elapsed} {wide_msg}").expect("a valid template");
+    if is_quiet {
+        ProgressBar::hidden()
+    } else {
+        ProgressBar::new(100).with_style(style.progress_chars("=>-"))
+    }
+}
+
+pub(crate) fn describe(test: &Test, vus_max: usize) {
+    if test.args.quiet {
+        return;
+    }
+    test.print(&format!("{}, with at most {vus_max} VUs\n", test.sources.main));
+    for scenario in &test.options().scenarios {
+        let time = humantime::format_duration(scenario.duration);
+        let length = match scenario.iterations() {
+            Some(iterations) => format!("{iterations} iterations within {time}"),
+            None => time.to_string(),
+        };
+        test.print(&format!("  * {}: {}, {length}\n", scenario.name, scenario.executor_name));
+    }
+}
+
+pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() -> bool) {
+    let mut second = 0;
+    while !has_ended() {
+        std::thread::sleep(TICK);
+        if interrupted.load(Relaxed) {
+            test.stop(Exit::Interrupted.because("the test was interrupted by a signal"));
+        }
+        let limit = test.args.memory_limit_mib;
+        if memory_mib().is_some_and(|used| used > limit.into()) {
+            let why = format!("out of memory: the test uses more than {limit} MiB (--memory-limit-mib)");
+            test.stop(Exit::Script.because(format!("{}: {why}", test.sources.main)));
+        }
+        if test.took.get().is_some() {
+            continue;
+        }
+        show_progress(test);
+        if test.elapsed().as_secs() > second {
+            second += 1;
+            each_second(test, second);
+        }
+    }
+    test.bar.finish_and_clear();
+}
+
+pub(crate) fn sample_vus(test: &Test) {
+    let [active, all] = [&test.counts.active_vus, &test.counts.vus].map(|vus| vus.load(Relaxed) as f64);
+    test.record(&[(BuiltIn::Vus, active), (BuiltIn::VusMax, all)], None);
+}
+
+fn each_second(test: &Test, second: u64) {
+    sample_vus(test);
+    if second.is_multiple_of(LOG_EVERY_S) && test.bar.is_hidden() && !test.args.quiet {
+        test.log("INFO", format!("{}%, {}", test.bar.position(), test.bar.message()));
+    }
+    if second.is_multiple_of(THRESHOLDS_EVERY_S) {
+        let (thresholds, elapsed) = (test.options().thresholds.iter(), test.elapsed());
+        for threshold in thresholds.filter(|rule| rule.aborts_after.is_some_and(|delay| delay < elapsed)) {
+            let verdict = threshold.judge(&mut test.metrics.lock(), elapsed);
+            if verdict.has_samples && !verdict.is_met {
+                test.stop(Exit::Thresholds.because(format!("threshold with abortOnFail missed: {verdict}")));
+            }
+        }
+    }
+}
+
+fn show_progress(test: &Test) {
+    if let Some(load) = test.load.get() {
+        let sum: f64 = (0..load.scenarios.len()).map(|index| load.progress(test, index)).sum();
+        test.bar.set_position((100.0 * sum / load.scenarios.len() as f64) as u64);
+    }
+    let counts = &test.counts;
+    test.bar.set_message(format!(
+        "{}/{} VUs, {} iterations, {} interrupted",
+        counts.active_vus.load(Relaxed),
+        counts.vus.load(Relaxed),
+        counts.completed.load(Relaxed),
+        counts.interrupted.load(Relaxed),
+    ));
+}
+
+/// Returns the memory of this process in RAM. Only Linux reports it.
+fn memory_mib() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;
+    Some(kib.trim().parse::<u64>().ok()? / 1024)
+}

@@ -1,0 +1,131 @@
+//! Reads options as leniently as k6: names in any case, and numbers with or without quotes.
+//!
+//! Each value remembers its path, so that an error can name its line in the script.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::limits;
+use crate::test::Test;
+use crate::{Exit, Failure};
+
+/// A value in the options.
+pub(crate) struct Field<'a> {
+    pub(crate) value: Value,
+    path: Vec<String>,
+    test: &'a Test,
+}
+
+impl<'a> Field<'a> {
+    pub(super) fn root(value: Value, test: &'a Test) -> Self {
+        Self { value, path: vec!["options".to_owned()], test }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.path.last().map_or("", String::as_str)
+    }
+
+    pub(crate) fn invalid(&self, why: impl Display) -> Failure {
+        Exit::Options.because(format!(
+            "{}: {}: {why}",
+            self.test.sources.locate(&self.path),
+            self.path.join(".")
+        ))
+    }
+
+    /// Removes a member of this object and reads it, so that the members that remain are the unknown ones.
+    pub(crate) fn take<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(Self) -> Result<T, Failure>,
+    ) -> Result<Option<T>, Failure> {
+        let Value::Object(members) = &mut self.value else { return Err(self.expected("an object")) };
+        let key = members.keys().find(|key| key.eq_ignore_ascii_case(name)).cloned();
+        let member = key.and_then(|key| members.remove_entry(&key)).filter(|(_, value)| !value.is_null());
+        member.map(|(key, value)| read(self.child(Some(key), value))).transpose()
+    }
+
+    pub(crate) fn require<T>(
+        &mut self,
+        name: &str,
+        read: impl FnOnce(Self) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        self.take(name, read)?.ok_or_else(|| self.invalid(format!("`{name}` is missing")))
+    }
+
+    /// Warns of each member that was not taken.
+    pub(crate) fn warn_of_rest(self) -> Result<(), Failure> {
+        for rest in self.members()? {
+            rest.test.warn(rest.invalid("this option has no effect").message);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn members(self) -> Result<Vec<Self>, Failure> {
+        let members = self.value.as_object().ok_or_else(|| self.expected("an object"))?;
+        let members = members.iter().filter(|(_, value)| !value.is_null());
+        Ok(members.map(|(key, value)| self.child(Some(key.clone()), value.clone())).collect())
+    }
+
+    pub(crate) fn items(self) -> Result<Vec<Self>, Failure> {
+        let items = self.value.as_array().ok_or_else(|| self.expected("a list"))?;
+        Ok(items.iter().map(|value| self.child(None, value.clone())).collect())
+    }
+
+    pub(crate) fn text(self) -> Result<String, Failure> {
+        self.parse("a string")
+    }
+
+    pub(crate) fn flag(self) -> Result<bool, Failure> {
+        self.parse("true or false")
+    }
+
+    pub(crate) fn duration(self) -> Result<Duration, Failure> {
+        parse_duration(&self.parse::<String>("a duration")?).map_err(|why| self.invalid(why))
+    }
+
+    pub(super) fn count(self) -> Result<u64, Failure> {
+        self.parse("a whole number, 0 or more")
+    }
+
+    pub(super) fn positive(self) -> Result<u64, Failure> {
+        self.parse("a whole number, 1 or more").map(std::num::NonZero::get)
+    }
+
+    pub(super) fn pairs(self) -> Result<Vec<(String, String)>, Failure> {
+        self.members()?.into_iter().map(|member| Ok((member.name().to_owned(), member.text()?))).collect()
+    }
+
+    pub(crate) fn parse<T: std::str::FromStr>(&self, expected: &str) -> Result<T, Failure> {
+        let parsed = match &self.value {
+            Value::String(text) => text.parse().ok(),
+            Value::Number(_) | Value::Bool(_) => self.value.to_string().parse().ok(),
+            _ => None,
+        };
+        parsed.ok_or_else(|| self.expected(expected))
+    }
+
+    fn expected(&self, what: &str) -> Failure {
+        self.invalid(format!("expected {what}, found {:.60}", self.value.to_string()))
+    }
+
+    fn child(&self, key: Option<String>, value: Value) -> Self {
+        Self { value, path: self.path.iter().cloned().chain(key).collect(), test: self.test }
+    }
+}
+
+/// Parses `1m30s`, `1.5s`, or a number of milliseconds.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
+    let fraction =
+        |(unit, seconds): (&str, f64)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds);
+    // Scripts compute times such as `${10 / 3}s`, which have too many digits for the library.
+    let time = match [("", 0.001), ("ms", 0.001), ("s", 1.0), ("m", 60.0)].into_iter().find_map(fraction) {
+        Some(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        None => humantime::parse_duration(&text.to_lowercase()).ok(),
+    };
+    time.filter(|time| *time <= limits::DURATION)
+        .ok_or_else(|| format!("`{text:.60}` is not a duration of at most 30 days, such as 500ms or 1m30s"))
+}

@@ -1,0 +1,141 @@
+//! The options of a test, checked before anything is sent.
+//!
+//! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning, as in k6.
+
+mod fields;
+mod layers;
+mod scenario;
+
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+pub(crate) use self::fields::{Field, parse_duration};
+pub(crate) use self::scenario::{Executor, Rate, Scenario, Stage};
+use crate::metrics::Stat;
+use crate::test::Test;
+use crate::threshold::{self, Threshold};
+use crate::{Exit, Failure};
+
+/// The options that a `K6_…` variable can set.
+const VARIABLES: &str = "vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
+    maxRedirects userAgent batch batchPerHost insecureSkipTLSVerify throw noConnectionReuse noCookiesReset \
+    minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit systemTags";
+const UNSUPPORTED: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment executionSegmentSequence \
+    hosts httpDebug linger localIPs noVUConnectionReuse out paused tlsAuth tlsCipherSuites tlsVersion";
+const TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
+
+pub(crate) struct Options {
+    /// All options as the script can read them.
+    pub(crate) json: Value,
+    pub(crate) scenarios: Vec<Scenario>,
+    pub(crate) thresholds: Vec<Threshold>,
+    pub(crate) tags: Vec<(String, String)>,
+    /// The timeout of `setup`, if it is to run.
+    pub(crate) setup: Option<Duration>,
+    /// The timeout of `teardown`, if it is to run.
+    pub(crate) teardown: Option<Duration>,
+    pub(crate) has_handle_summary: bool,
+    pub(crate) min_iteration_duration: Duration,
+    pub(crate) trend_stats: Vec<(String, Stat)>,
+    pub(crate) time_unit: String,
+    pub(crate) http: HttpOptions,
+}
+
+pub(crate) struct HttpOptions {
+    pub(crate) user_agent: String,
+    pub(crate) max_redirects: u64,
+    pub(crate) batch: usize,
+    pub(crate) batch_per_host: usize,
+    /// The least time between two requests of the whole test.
+    pub(crate) spacing: Option<Duration>,
+    pub(crate) throws: bool,
+    pub(crate) discards_bodies: bool,
+    pub(crate) keeps_cookies: bool,
+    pub(crate) closes_connections: bool,
+    pub(crate) accepts_any_certificate: bool,
+}
+
+impl Options {
+    /// Reads the options that a script exports beside these functions.
+    pub(crate) fn read(
+        test: &Test,
+        exported: Map<String, Value>,
+        functions: &[String],
+    ) -> Result<Self, Failure> {
+        let names = VARIABLES.split(' ').chain(UNSUPPORTED.split(' '));
+        let mut json = Value::Object(layers::merge(test, exported, names));
+        let mut root = Field::root(json.clone(), test);
+        let exports = |name: &str| functions.iter().any(|function| function == name);
+        let scenarios = scenario::read_all(test, &mut root, &exports)?;
+        json["scenarios"] =
+            scenarios.iter().map(|scenario| (&scenario.name, scenario.json.clone())).collect();
+        let mut timeout_of = |function: &str| {
+            let is_off = root.take(&format!("no{function}"), Field::flag)?.unwrap_or(false);
+            let timeout = root.take(&format!("{function}Timeout"), Field::duration)?;
+            Ok((exports(function) && !is_off).then(|| timeout.unwrap_or(Duration::from_secs(60))))
+        };
+        let options = Self {
+            json,
+            scenarios,
+            setup: timeout_of("setup")?,
+            teardown: timeout_of("teardown")?,
+            has_handle_summary: exports("handleSummary"),
+            thresholds: threshold::read_all(test, &mut root)?,
+            tags: root.take("tags", Field::pairs)?.unwrap_or_default(),
+            min_iteration_duration: root.take("minIterationDuration", Field::duration)?.unwrap_or_default(),
+            trend_stats: trend_stats(&mut root)?,
+            time_unit: root.take("summaryTimeUnit", time_unit)?.unwrap_or_default(),
+            http: HttpOptions::read(&mut root)?,
+        };
+        for name in UNSUPPORTED.split(' ') {
+            if let Some(option) =
+                root.take(name, Ok)?.filter(|option| option.value != false && option.value != "")
+            {
+                return Err(option.invalid("this option is not supported"));
+            }
+        }
+        root.warn_of_rest()?;
+        Ok(options)
+    }
+}
+
+impl HttpOptions {
+    fn read(root: &mut Field) -> Result<Self, Failure> {
+        let or_unlimited = |count: u64| if count == 0 { usize::MAX } else { count as usize };
+        let agent = concat!("goose-k6/", env!("CARGO_PKG_VERSION"));
+        let per_s = root.take("rps", Field::count)?.filter(|&per_s| per_s > 0);
+        Ok(Self {
+            user_agent: root.take("userAgent", Field::text)?.unwrap_or_else(|| agent.to_owned()),
+            max_redirects: root.take("maxRedirects", Field::count)?.unwrap_or(10),
+            batch: root.take("batch", Field::count)?.map_or(20, or_unlimited),
+            batch_per_host: root.take("batchPerHost", Field::count)?.map_or(6, or_unlimited),
+            spacing: per_s.map(|per_s| Duration::from_secs_f64(1.0 / per_s as f64)),
+            throws: root.take("throw", Field::flag)?.unwrap_or(false),
+            discards_bodies: root.take("discardResponseBodies", Field::flag)?.unwrap_or(false),
+            keeps_cookies: root.take("noCookiesReset", Field::flag)?.unwrap_or(false),
+            closes_connections: root.take("noConnectionReuse", Field::flag)?.unwrap_or(false),
+            accepts_any_certificate: root.take("insecureSkipTLSVerify", Field::flag)?.unwrap_or(false),
+        })
+    }
+}
+
+fn trend_stats(root: &mut Field) -> Result<Vec<(String, Stat)>, Failure> {
+    let stat = |name: &str| {
+        let stat = Stat::parse(name).filter(|stat| !matches!(stat, Stat::Rate | Stat::Value))?;
+        Some((name.to_owned(), stat))
+    };
+    let Some(names) = root.take("summaryTrendStats", Field::items)? else {
+        return Ok(TREND_STATS.into_iter().filter_map(stat).collect());
+    };
+    let unknown =
+        |name: &Field| Exit::Other.because(name.invalid("use avg, min, med, max, count or p(N)").message);
+    names.iter().map(|name| name.value.as_str().and_then(stat).ok_or_else(|| unknown(name))).collect()
+}
+
+fn time_unit(unit: Field) -> Result<String, Failure> {
+    match unit.value.as_str() {
+        Some("" | "s" | "ms" | "us") => unit.text(),
+        _ => Err(unit.invalid("use s, ms or us")),
+    }
+}

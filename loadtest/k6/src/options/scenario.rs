@@ -1,0 +1,248 @@
+//! Scenarios, and the short forms `vus`, `duration`, `iterations` and `stages` that describe one.
+//!
+//! The six executors of k6 are four here: a constant load is a ramp that starts at its target.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Field;
+use crate::test::Test;
+use crate::{Failure, limits};
+
+const GRACE: Duration = Duration::from_secs(30);
+const MAX_DURATION: Duration = Duration::from_secs(600);
+
+pub(crate) struct Scenario {
+    pub(crate) name: String,
+    /// The scenario as the script has written it.
+    pub(crate) json: Value,
+    pub(crate) executor_name: String,
+    pub(crate) executor: Executor,
+    /// The VUs at the start.
+    pub(crate) vus: usize,
+    pub(crate) start: Duration,
+    /// No iteration starts later than this after `start`.
+    pub(crate) duration: Duration,
+    pub(crate) graceful_stop: Duration,
+    /// The exported function that an iteration calls.
+    pub(crate) exec: String,
+    pub(crate) env: Vec<(String, String)>,
+    pub(crate) tags: Vec<(String, String)>,
+}
+
+pub(crate) enum Executor {
+    SharedIterations(u64),
+    PerVuIterations(u64),
+    Vus { stages: Vec<Stage>, graceful_ramp_down: Duration },
+    Arrivals(Rate),
+}
+
+/// Iterations that start at a rate, however long the earlier ones take.
+pub(crate) struct Rate {
+    pub(crate) start: u64,
+    pub(crate) stages: Vec<Stage>,
+    pub(crate) unit: Duration,
+    /// A constant rate has its first iteration at the start, a ramp after one interval.
+    pub(crate) is_constant: bool,
+    /// The VUs that are added when all others are busy.
+    pub(crate) extra_vus: usize,
+}
+
+/// A linear change of the VUs or of the rate.
+pub(crate) struct Stage {
+    pub(crate) duration: Duration,
+    pub(crate) target: u64,
+}
+
+pub(super) fn read_all(
+    test: &Test,
+    root: &mut Field,
+    exports: &dyn Fn(&str) -> bool,
+) -> Result<Vec<Scenario>, Failure> {
+    let named = root.take("scenarios", Field::members)?.unwrap_or_default();
+    if let Some(only) = short_form(test, root, !named.is_empty())? {
+        return Ok(vec![Scenario::read("default".to_owned(), Field::root(only, test), exports)?]);
+    }
+    let scenarios = named.into_iter().map(|field| Scenario::read(field.name().to_owned(), field, exports));
+    let scenarios = scenarios.collect::<Result<Vec<_>, _>>()?;
+    let stages: usize = scenarios.iter().map(|scenario| scenario.executor.stages().len()).sum();
+    if scenarios.len() > limits::SCENARIOS || stages > limits::STAGES {
+        return Err(root.invalid(format!(
+            "at most {} scenarios and {} stages",
+            limits::SCENARIOS,
+            limits::STAGES
+        )));
+    }
+    Ok(scenarios)
+}
+
+/// Returns the scenario that the options at the top describe.
+fn short_form(test: &Test, root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Failure> {
+    let mut take = |name| root.take(name, |field| Ok(field.value));
+    let vus = take("vus")?;
+    let stages = take("stages")?.filter(|stages| *stages != json!([]));
+    Ok(Some(match (take("iterations")?, take("duration")?, stages, has_scenarios) {
+        (Some(iterations), duration, None, false) => {
+            json!({ "executor": "shared-iterations", "vus": vus, "iterations": iterations, "maxDuration": duration })
+        }
+        (None, Some(duration), None, false) => {
+            json!({ "executor": "constant-vus", "vus": vus, "duration": duration })
+        }
+        (None, None, Some(stages), false) => {
+            json!({ "executor": "ramping-vus", "startVUs": vus, "stages": stages })
+        }
+        (None, None, None, _) => {
+            if vus.is_some_and(|vus| vus != 1) {
+                test.warn(
+                    root.invalid("`vus` has no effect without `duration`, `iterations` or `stages`").message,
+                );
+            }
+            return Ok((!has_scenarios).then(|| json!({ "executor": "per-vu-iterations" })));
+        }
+        _ => return Err(root.invalid("use one of these: `scenarios`; `stages`; `duration` and `iterations`")),
+    }))
+}
+
+impl Scenario {
+    fn read(name: String, mut field: Field, exports: &dyn Fn(&str) -> bool) -> Result<Self, Failure> {
+        if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c)) {
+            return Err(field.invalid("the name of a scenario has letters, digits, _ and -"));
+        }
+        let json = field.value.clone();
+        let kind = field.require("executor", Ok)?;
+        let (executor, vus) = Executor::read(&kind, &mut field)?;
+        let duration = match executor.stages() {
+            [] => field.take("maxDuration", a_second_or_more)?.unwrap_or(MAX_DURATION),
+            stages => stages.iter().map(|stage| stage.duration).sum(),
+        };
+        let scenario = Self {
+            name,
+            json,
+            executor_name: kind.text()?,
+            executor,
+            vus: vus as usize,
+            duration,
+            start: field.take("startTime", Field::duration)?.unwrap_or_default(),
+            graceful_stop: field.take("gracefulStop", Field::duration)?.unwrap_or(GRACE),
+            exec: field.take("exec", Field::text)?.unwrap_or_else(|| "default".to_owned()),
+            env: field.take("env", Field::pairs)?.unwrap_or_default(),
+            tags: field.take("tags", Field::pairs)?.unwrap_or_default(),
+        };
+        if !exports(&scenario.exec) {
+            return Err(field.invalid(format!("the script exports no function `{}`", scenario.exec)));
+        }
+        match field.members()?.first() {
+            Some(rest) => Err(rest.invalid(format!("not supported by {}", scenario.executor_name))),
+            None => Ok(scenario),
+        }
+    }
+
+    /// Returns the number of iterations, if that ends the scenario and not its duration.
+    pub(crate) fn iterations(&self) -> Option<u64> {
+        match self.executor {
+            Executor::SharedIterations(all) => Some(all),
+            Executor::PerVuIterations(each) => Some(each.saturating_mul(self.vus as u64)),
+            Executor::Vus { .. } | Executor::Arrivals(_) => None,
+        }
+    }
+}
+
+impl Executor {
+    /// Also returns the VUs at the start.
+    fn read(kind: &Field, field: &mut Field) -> Result<(Self, u64), Failure> {
+        let (executor, vus) = match kind.value.as_str().unwrap_or_default() {
+            "shared-iterations" => {
+                let vus = field.take("vus", vu_count)?.unwrap_or(1);
+                let iterations = field.take("iterations", Field::positive)?.unwrap_or(1);
+                if iterations < vus {
+                    return Err(field.invalid(format!("{vus} VUs cannot share {iterations} iterations")));
+                }
+                (Self::SharedIterations(iterations), vus)
+            }
+            "per-vu-iterations" => {
+                let iterations = field.take("iterations", Field::positive)?.unwrap_or(1);
+                (Self::PerVuIterations(iterations), field.take("vus", vu_count)?.unwrap_or(1))
+            }
+            "constant-vus" => {
+                let vus = field.take("vus", vu_count)?.unwrap_or(1);
+                let stage = Stage { duration: field.require("duration", a_second_or_more)?, target: vus };
+                (Self::Vus { stages: vec![stage], graceful_ramp_down: GRACE }, vus)
+            }
+            "ramping-vus" => {
+                let stages = stages(field, vu_count)?;
+                let graceful_ramp_down = field.take("gracefulRampDown", Field::duration)?.unwrap_or(GRACE);
+                (Self::Vus { stages, graceful_ramp_down }, field.take("startVUs", vu_count)?.unwrap_or(1))
+            }
+            "constant-arrival-rate" => return Self::read_arrivals(field, true),
+            "ramping-arrival-rate" => return Self::read_arrivals(field, false),
+            _ => {
+                return Err(kind.invalid(format!(
+                    "{} is not supported: use shared-iterations, per-vu-iterations, constant-vus, ramping-vus, \
+                     constant-arrival-rate or ramping-arrival-rate",
+                    kind.value
+                )));
+            }
+        };
+        if vus == 0 && executor.stages().iter().all(|stage| stage.target == 0) {
+            return Err(field.invalid("a scenario needs at least one VU"));
+        }
+        Ok((executor, vus))
+    }
+
+    fn read_arrivals(field: &mut Field, is_constant: bool) -> Result<(Self, u64), Failure> {
+        let (start, stages) = if is_constant {
+            let rate = field.require("rate", Field::positive)?;
+            (rate, vec![Stage { duration: field.require("duration", a_second_or_more)?, target: rate }])
+        } else {
+            (field.take("startRate", Field::count)?.unwrap_or(0), stages(field, Field::count)?)
+        };
+        let unit = field.take("timeUnit", Field::duration)?.unwrap_or(Duration::from_secs(1));
+        let highest = stages.iter().map(|stage| stage.target).fold(start, u64::max);
+        if unit.is_zero() || highest as f64 / unit.as_secs_f64() > limits::ARRIVALS_PER_S {
+            return Err(field.invalid(format!("at most {} iterations per second", limits::ARRIVALS_PER_S)));
+        }
+        let vus = field.require("preAllocatedVUs", vu_count)?;
+        let most = field.take("maxVUs", Field::count)?.unwrap_or(vus);
+        if most < vus.max(1) {
+            return Err(field.invalid("`maxVUs` is at least `preAllocatedVUs`, and at least 1"));
+        }
+        Ok((Self::Arrivals(Rate { start, stages, unit, is_constant, extra_vus: (most - vus) as usize }), vus))
+    }
+
+    fn stages(&self) -> &[Stage] {
+        match self {
+            Self::Vus { stages, .. } | Self::Arrivals(Rate { stages, .. }) => stages,
+            Self::SharedIterations(_) | Self::PerVuIterations(_) => &[],
+        }
+    }
+}
+
+fn stages<'a>(
+    scenario: &mut Field<'a>,
+    target: fn(Field<'a>) -> Result<u64, Failure>,
+) -> Result<Vec<Stage>, Failure> {
+    let stages = scenario.require("stages", Field::items)?;
+    if !(1..=limits::STAGES).contains(&stages.len()) {
+        return Err(scenario.invalid(format!("a ramp has 1 to {} stages", limits::STAGES)));
+    }
+    let read = |mut stage: Field<'a>| {
+        let (duration, target) =
+            (stage.require("duration", Field::duration)?, stage.require("target", target)?);
+        stage.warn_of_rest()?;
+        Ok(Stage { duration, target })
+    };
+    stages.into_iter().map(read).collect()
+}
+
+fn vu_count(field: Field) -> Result<u64, Failure> {
+    match field.parse("a whole number of VUs")? {
+        vus if vus <= limits::VUS as u64 => Ok(vus),
+        vus => Err(field.invalid(format!("{vus} VUs are too many: at most {}", limits::VUS))),
+    }
+}
+
+fn a_second_or_more(field: Field) -> Result<Duration, Failure> {
+    let too_short = field.invalid("a scenario takes at least 1s; a number without a unit means milliseconds");
+    Some(field.duration()?).filter(|time| time.as_secs() >= 1).ok_or(too_short)
+}

@@ -1,0 +1,104 @@
+//! The files of a script. Each is read once, so all VUs see the same text.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use indexmap::IndexMap;
+use parking_lot::Mutex;
+
+use crate::limits;
+
+pub(crate) struct Sources {
+    /// The path of the script itself.
+    pub(crate) main: String,
+    modules: Mutex<IndexMap<String, Arc<str>>>,
+    data: Mutex<HashMap<String, Bytes>>,
+}
+
+impl Sources {
+    pub(crate) fn new(script: &Path) -> Self {
+        let main = if script == "-" { "-".to_owned() } else { beside("", &script.to_string_lossy()) };
+        Self { main, modules: Mutex::default(), data: Mutex::default() }
+    }
+
+    /// Returns the text of a JavaScript file.
+    pub(crate) fn module(&self, path: &str) -> Result<Arc<str>, String> {
+        let mut modules = self.modules.lock();
+        if let Some(text) = modules.get(path) {
+            return Ok(Arc::clone(text));
+        }
+        if path.ends_with(".ts") {
+            return Err(format!("{path}: TypeScript is not supported: compile it to JavaScript first"));
+        }
+        let bytes = read(if path == "-" { "/dev/stdin" } else { path }, limits::SCRIPT_BYTES)?;
+        let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
+        let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
+        // The engine counts only line feeds as lines.
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+        Ok(Arc::clone(modules.entry(path.to_owned()).or_insert(text.into())))
+    }
+
+    /// Returns the content of a file that the script opens.
+    pub(crate) fn data(&self, path: &str) -> Result<Bytes, String> {
+        let mut data = self.data.lock();
+        if !data.contains_key(path) {
+            data.insert(path.to_owned(), read(path, limits::DATA_BYTES)?.into());
+        }
+        Ok(data[path].clone())
+    }
+
+    /// Returns `file:line` of the last of these words, found one after the other. The engine keeps no position for an import
+    /// or for the key of an object. If the script computes a word, the result is the place of the word before it.
+    pub(crate) fn locate(&self, words: &[impl AsRef<str>]) -> String {
+        let modules = self.modules.lock();
+        let find = |words: &[_]| {
+            modules.iter().find_map(|(path, text)| {
+                let end =
+                    words.iter().try_fold(0, |from, word| find_word(text, from, AsRef::as_ref(word)))?;
+                Some(format!("{path}:{}", text[..end].lines().count()))
+            })
+        };
+        let mut parts = (1..=words.len()).rev().flat_map(|end| (0..end).map(move |start| &words[start..end]));
+        parts.find_map(find).unwrap_or_else(|| self.main.clone())
+    }
+}
+
+/// Resolves a path that the file `base` names. One file gets one name, or the engine would load it twice.
+pub(crate) fn beside(base: &str, path: &str) -> String {
+    let mut resolved = PathBuf::new();
+    for part in Path::new(base).with_file_name("").join(path.trim_start_matches("file://")).components() {
+        match part {
+            Component::CurDir => {}
+            Component::ParentDir if resolved.file_name().is_some() => _ = resolved.pop(),
+            part => resolved.push(part),
+        }
+    }
+    resolved.to_string_lossy().into_owned()
+}
+
+fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    // Not the size that the file reports: a pipe has none.
+    match File::open(path).and_then(|file| file.take(size_max as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(size) if size <= size_max => Ok(bytes),
+        Ok(_) => Err(format!("{path} is too large: the limit is {} MiB", size_max / limits::MIB)),
+        Err(error) => Err(format!("cannot read {path}: {error}")),
+    }
+}
+
+/// Returns the end of the first whole word after `from` that is not in a line of comment.
+fn find_word(text: &str, from: usize, word: &str) -> Option<usize> {
+    let is_letter = |c: char| c.is_alphanumeric() || c == '_';
+    text[from..].match_indices(word).find_map(|(at, _)| {
+        let (before, end) = (&text[..from + at], from + at + word.len());
+        if before.ends_with(is_letter) || text[end..].starts_with(is_letter) {
+            return None;
+        }
+        let is_comment = before.rsplit('\n').next()?.trim_start().starts_with(['/', '*']);
+        (!is_comment).then_some(end)
+    })
+}

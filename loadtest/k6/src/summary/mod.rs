@@ -1,0 +1,138 @@
+//! The summary of a test: the data that `handleSummary` receives, and the older form of it that `--summary-export` writes.
+
+pub(crate) mod text;
+
+use std::io::IsTerminal as _;
+use std::path::Path;
+
+use md5::{Digest as _, Md5};
+use serde_json::{Map, Value, json};
+
+use crate::metrics::{Kind, Metrics, Series, Stat, ms};
+use crate::test::Test;
+use crate::threshold::Verdict;
+
+/// The content for each destination: `stdout`, `stderr` or a file.
+pub(crate) type Outputs = Vec<(String, Vec<u8>)>;
+
+pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
+    let mut metrics = test.metrics.lock();
+    let mut all = Map::new();
+    for metric in metrics.all.values_mut() {
+        let [kind, unit] =
+            [format!("{:?}", metric.kind), format!("{:?}", metric.unit)].map(|name| name.to_lowercase());
+        for series in metric.series.iter_mut().filter(|series| series.samples > 0 || series.is_watched) {
+            let values = values(test, metric.kind, series);
+            all.insert(series.name.clone(), json!({ "type": kind, "contains": unit, "values": values }));
+        }
+    }
+    for verdict in verdicts {
+        all[&verdict.series]["thresholds"][&verdict.threshold.source] = json!({ "ok": verdict.is_met });
+    }
+    let options = test.options();
+    let stats: Vec<_> = options.trend_stats.iter().map(|stat| &stat.0).collect();
+    let mut data = json!({
+        "metrics": all,
+        "root_group": group(&metrics, "", ""),
+        "options": { "summaryTrendStats": stats, "summaryTimeUnit": options.time_unit, "noColor": true },
+        "state": {
+            "testRunDurationMs": ms(test.elapsed()),
+            "isStdOutTTY": std::io::stdout().is_terminal(),
+            "isStdErrTTY": std::io::stderr().is_terminal(),
+        },
+    });
+    if let Some(setup) = test.load.get().and_then(|load| load.data.as_ref()?.parse().ok()) {
+        data["setup_data"] = setup;
+    }
+    data
+}
+
+/// Writes the files, and returns the text for the standard output. As in k6, a file that cannot be written does not
+/// change the verdict.
+pub(crate) fn write(test: &Test, data: Value, verdicts: &[Verdict], custom: Option<Outputs>) -> String {
+    let save = |path: &Path, content: &[u8]| {
+        if let Err(error) = std::fs::write(path, content) {
+            test.log("ERRO", format!("cannot write the summary to {}: {error}", path.display()));
+        }
+    };
+    let mut stdout = if custom.is_none() { text::summary(&data, verdicts) } else { String::new() };
+    for (destination, content) in custom.unwrap_or_default() {
+        match destination.as_str() {
+            "stdout" | "/dev/stdout" => stdout += &String::from_utf8_lossy(&content),
+            "stderr" => test.print(&String::from_utf8_lossy(&content)),
+            path => save(Path::new(path), &content),
+        }
+    }
+    match &test.args.summary_export {
+        Some(path) if path == "stdout" || path == "/dev/stdout" => stdout += &export(&data),
+        Some(path) => save(path, export(&data).as_bytes()),
+        None => {}
+    }
+    stdout
+}
+
+fn values(test: &Test, kind: Kind, series: &mut Series) -> Value {
+    let (passes, fails) = (series.nonzero, series.samples - series.nonzero);
+    let mut of = |stat| match series.stat(kind, stat, test.elapsed()) {
+        // A count is `10`, not `10.0`.
+        value if value == value as i64 as f64 => json!(value as i64),
+        value => json!(value),
+    };
+    match kind {
+        Kind::Counter => json!({ "count": of(Stat::Count), "rate": of(Stat::Rate) }),
+        Kind::Gauge => json!({ "value": of(Stat::Value), "min": of(Stat::Min), "max": of(Stat::Max) }),
+        Kind::Rate => json!({ "rate": of(Stat::Rate), "passes": passes, "fails": fails }),
+        Kind::Trend => test.options().trend_stats.iter().map(|(name, stat)| (name, of(*stat))).collect(),
+    }
+}
+
+fn group(metrics: &Metrics, name: &str, path: &str) -> Value {
+    let id = |path: &str| hex::encode(Md5::digest(path));
+    let groups = metrics.groups.keys().filter_map(|inner| {
+        let (parent, name) = inner.rsplit_once("::")?;
+        (parent == path).then(|| group(metrics, name, inner))
+    });
+    let checks = metrics.groups.get(path).into_iter().flatten().map(|(name, check)| {
+        let path = format!("{path}::{name}");
+        json!({ "name": name, "id": id(&path), "path": path, "passes": check.passes, "fails": check.fails })
+    });
+    let (groups, checks): (Value, Value) = (groups.collect(), checks.collect());
+    json!({ "name": name, "path": path, "id": id(path), "groups": groups, "checks": checks })
+}
+
+fn export(data: &Value) -> String {
+    let metrics = members(&data["metrics"]).map(|(name, metric)| {
+        let is_rate = metric["type"] == "rate";
+        let mut values: Value = members(&metric["values"])
+            .map(|(stat, value)| (if is_rate && stat == "rate" { "value" } else { stat }, value.clone()))
+            .collect();
+        for (source, verdict) in members(&metric["thresholds"]) {
+            // Here `true` means that the threshold was missed.
+            values["thresholds"][source] = (verdict["ok"] == false).into();
+        }
+        (name, values)
+    });
+    let mut export =
+        json!({ "metrics": Value::from_iter(metrics), "root_group": by_name(&data["root_group"]) });
+    if let Some(setup) = data.get("setup_data") {
+        export["setup_data"] = setup.clone();
+    }
+    format!("{export:#}\n")
+}
+
+/// Replaces the lists of groups and checks with objects.
+fn by_name(value: &Value) -> Value {
+    match value {
+        Value::Array(items) => items.iter().map(|item| (name_of(item), by_name(item))).collect(),
+        Value::Object(members) => members.iter().map(|(key, member)| (key, by_name(member))).collect(),
+        other => other.clone(),
+    }
+}
+
+fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    object.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value))
+}
+
+fn name_of(item: &Value) -> &str {
+    item["name"].as_str().unwrap_or_default()
+}

@@ -1,0 +1,187 @@
+//! The summary as text, in the layout that users of k6 know.
+//!
+//! It is made from the data of `handleSummary`, because a script may change that data and pass it to `textSummary`.
+
+use serde_json::{Value, json};
+
+use super::{members, name_of};
+use crate::metrics::BUILT_IN;
+use crate::threshold::Verdict;
+
+/// Metrics that the usual summary shows only if they have a threshold.
+const DETAILS: [&str; 6] = [
+    "checks",
+    "group_duration",
+    "http_req_blocked",
+    "http_req_connecting",
+    "http_req_waiting",
+    "http_req_receiving",
+];
+
+pub(super) fn summary(data: &Value, verdicts: &[Verdict]) -> String {
+    let mut text = String::new();
+    if !verdicts.is_empty() {
+        text += "\n  █ THRESHOLDS\n";
+    }
+    for verdicts in verdicts.chunk_by(|a, b| a.series == b.series) {
+        text += &format!("\n    {}\n", verdicts[0].series);
+        for Verdict { threshold, series, value, is_met, .. } in verdicts {
+            let value = amount(data, &data["metrics"][series], *value);
+            text +=
+                &format!("    {} '{}' {}={value}\n", mark(*is_met), threshold.source, threshold.stat_name);
+        }
+    }
+    text += "\n  █ TOTAL RESULTS\n";
+    if let Some(all) = data["metrics"].get("checks") {
+        text += &format!("\n{}\n{}", check_totals(data, &all["values"]), checks(&data["root_group"], "    "));
+    }
+    let has_verdict = |name: &str| verdicts.iter().any(|verdict| base(&verdict.series) == name);
+    for title in ["CUSTOM", "HTTP", "EXECUTION", "NETWORK"] {
+        let lines = metrics(data, "  ", |name| {
+            section(name) == title && (!DETAILS.contains(&name) || has_verdict(name))
+        });
+        if !lines.is_empty() {
+            text += &format!("\n    {title}\n{lines}");
+        }
+    }
+    text + "\n"
+}
+
+/// Returns all checks and all metrics, for `textSummary`.
+pub(crate) fn plain(data: &Value, indent: &str) -> String {
+    let checks = checks(&data["root_group"], &format!("{indent}    "));
+    format!("{checks}\n{}", metrics(data, &format!("{indent}  "), |_| true))
+}
+
+/// Returns each threshold as a test case, for `jUnit`.
+pub(crate) fn junit(data: &Value, suite: &str) -> String {
+    let escape = |text: &str| {
+        text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    };
+    let (mut cases, mut tests, mut failures) = (String::new(), 0, 0);
+    for (name, metric) in members(&data["metrics"]) {
+        for (source, verdict) in members(&metric["thresholds"]) {
+            let failure = if verdict["ok"] == true { "" } else { "<failure message=\"failed\"/>" };
+            (tests, failures) = (tests + 1, failures + usize::from(!failure.is_empty()));
+            cases +=
+                &format!("<testcase name=\"{} - {}\">{failure}</testcase>\n", escape(name), escape(source));
+        }
+    }
+    let counts = format!("tests=\"{tests}\" failures=\"{failures}\"");
+    let suite = format!("<testsuite name=\"{}\" {counts}>\n{cases}</testsuite>", escape(suite));
+    format!("<?xml version=\"1.0\"?>\n<testsuites {counts}>\n{suite}\n</testsuites>\n")
+}
+
+fn check_totals(data: &Value, all: &Value) -> String {
+    let (passes, fails) = (number(&all["passes"]), number(&all["fails"]));
+    let count = passes + fails;
+    let per_s = count * 1000.0 / number(&data["state"]["testRunDurationMs"]);
+    let share = |part: f64| json!({ "type": "rate", "values": { "rate": part / count, "passes": part, "fails": count - part } });
+    let total = json!({ "type": "counter", "values": { "count": count, "rate": per_s } });
+    [("checks_total", total), ("checks_succeeded", share(passes)), ("checks_failed", share(fails))]
+        .map(|(name, metric)| format!("    {name:.<19}: {}\n", values(data, &metric)))
+        .concat()
+}
+
+fn checks(group: &Value, indent: &str) -> String {
+    let mut text = String::new();
+    for check in items(&group["checks"]) {
+        let (passes, fails) = (number(&check["passes"]), number(&check["fails"]));
+        text += &format!("{indent}{} {}\n", mark(fails == 0.0), name_of(check));
+        if fails > 0.0 {
+            let percent = (100.0 * passes / (passes + fails)).floor();
+            text += &format!("{indent}  ↳  {percent}% — ✓ {passes} / ✗ {fails}\n");
+        }
+    }
+    for inner in items(&group["groups"]) {
+        text += &format!("{indent}█ {}\n{}", name_of(inner), checks(inner, &format!("{indent}  ")));
+    }
+    text
+}
+
+fn metrics(data: &Value, indent: &str, is_shown: impl Fn(&str) -> bool) -> String {
+    let label = |name: &str| match name.split_once('{') {
+        Some((_, tags)) => format!("  {{ {} }}", tags.strip_suffix('}').unwrap_or(tags)),
+        None => name.to_owned(),
+    };
+    let mut all: Vec<_> = members(&data["metrics"]).collect();
+    all.sort_by_key(|&(name, _)| (base(name), name));
+    let width = all.iter().map(|(name, _)| label(name).chars().count() + 3).max().unwrap_or(0).min(60);
+    let line = |(name, metric): (&str, &Value)| {
+        let is_met = members(&metric["thresholds"]).map(|(_, verdict)| verdict["ok"] == true).min();
+        format!("{indent}{} {:.<width$}: {}\n", is_met.map_or(' ', mark), label(name), values(data, metric))
+    };
+    all.into_iter().filter(|(name, _)| is_shown(base(name))).map(line).collect()
+}
+
+fn values(data: &Value, metric: &Value) -> String {
+    let raw = |stat: &str| number(&metric["values"][stat]);
+    let of = |stat: &str| amount(data, metric, raw(stat));
+    match metric["type"].as_str() {
+        Some("counter") => format!("{:<7} {}/s", of("count"), of("rate")),
+        Some("gauge") => format!("{:<7} min={} max={}", of("value"), of("min"), of("max")),
+        Some("rate") => {
+            format!("{:<7} {} out of {}", of("rate"), raw("passes"), raw("passes") + raw("fails"))
+        }
+        _ => {
+            let stats = items(&data["options"]["summaryTrendStats"]).filter_map(Value::as_str);
+            let cell = |stat| {
+                format!("{stat}={:<8}", if stat == "count" { raw(stat).to_string() } else { of(stat) })
+            };
+            stats.map(cell).collect::<Vec<_>>().join(" ").trim_end().to_owned()
+        }
+    }
+}
+
+/// Formats a value in the unit of its metric.
+fn amount(data: &Value, metric: &Value, value: f64) -> String {
+    match metric["contains"].as_str() {
+        // Rounded down, so that 100% means all.
+        _ if metric["type"] == "rate" => format!("{:.2}%", (value * 10_000.0 + 1e-9).floor() / 100.0),
+        Some("time") => time(value, data["options"]["summaryTimeUnit"].as_str()),
+        Some("data") => indicatif::DecimalBytes(value as u64).to_string(),
+        _ => rounded(value, 6).to_string(),
+    }
+}
+
+fn time(ms: f64, unit: Option<&str>) -> String {
+    match (unit, ms.abs()) {
+        (Some("s"), _) => format!("{:.2}s", ms / 1000.0),
+        (Some("ms"), _) => format!("{ms:.2}ms"),
+        (Some("us"), _) => format!("{:.2}µs", ms * 1000.0),
+        (_, 0.0) => "0s".to_owned(),
+        (_, ..1.0) => format!("{}µs", rounded(ms * 1000.0, 2)),
+        (_, ..1000.0) => format!("{}ms", rounded(ms, 2)),
+        _ => format!("{}s", rounded(ms / 1000.0, 2)),
+    }
+}
+
+fn section(metric: &str) -> &'static str {
+    match metric.split('_').next() {
+        _ if BUILT_IN.iter().all(|built_in| built_in.0 != metric) => "CUSTOM",
+        Some("http") => "HTTP",
+        Some("data") => "NETWORK",
+        _ => "EXECUTION",
+    }
+}
+
+/// Returns the metric of a series.
+fn base(series: &str) -> &str {
+    series.split_once('{').map_or(series, |(name, _)| name)
+}
+
+fn rounded(value: f64, digits: i32) -> f64 {
+    (value * 10f64.powi(digits)).round() / 10f64.powi(digits)
+}
+
+fn mark(is_good: bool) -> char {
+    if is_good { '✓' } else { '✗' }
+}
+
+fn number(value: &Value) -> f64 {
+    value.as_f64().unwrap_or(0.0)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

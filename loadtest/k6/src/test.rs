@@ -1,0 +1,166 @@
+//! [`Test`]: the state that all threads of a test share.
+//!
+//! A thread waits by parking. Whatever it may wait for unparks it: a response, the start, and [`Test::stop`].
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt::Display;
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle, Thread};
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use parking_lot::Mutex;
+
+use crate::executor::Load;
+use crate::http::Users;
+use crate::metrics::{BuiltIn, Metrics};
+use crate::options::Options;
+use crate::sources::Sources;
+use crate::{Exit, Failure, Hook, RunArgs, args, limits};
+
+pub(crate) struct Test {
+    pub(crate) args: RunArgs,
+    pub(crate) env: BTreeMap<String, String>,
+    pub(crate) hook: Option<Arc<dyn Hook>>,
+    pub(crate) sources: Sources,
+    pub(crate) metrics: Mutex<Metrics>,
+    /// The elements of each `SharedArray`, as JSON.
+    pub(crate) shared_arrays: Mutex<HashMap<String, Arc<[String]>>>,
+    pub(crate) counts: Counts,
+    pub(crate) is_marked_failed: AtomicBool,
+    pub(crate) bar: ProgressBar,
+
+    // The life cycle sets these, in this order.
+    pub(crate) options: OnceLock<Options>,
+    pub(crate) users: OnceLock<Users>,
+    pub(crate) began: OnceLock<Instant>,
+    pub(crate) load: OnceLock<Load>,
+    pub(crate) took: OnceLock<Duration>,
+
+    stopped: OnceLock<Failure>,
+    threads: Mutex<Vec<Thread>>,
+    warnings: Mutex<HashSet<String>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Counts {
+    pub(crate) vus: AtomicUsize,
+    pub(crate) active_vus: AtomicUsize,
+    pub(crate) completed: AtomicU64,
+    /// The completed iterations that ended with an exception.
+    pub(crate) thrown: AtomicU64,
+    pub(crate) interrupted: AtomicU64,
+}
+
+impl Test {
+    pub(crate) fn new(args: RunArgs, hook: Option<Arc<dyn Hook>>) -> Self {
+        let inherited = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        Self {
+            env: inherited.chain(args::pairs(&args.env)).collect(),
+            sources: Sources::new(&args.script),
+            bar: crate::monitor::bar(args.quiet),
+            args,
+            hook,
+            metrics: Mutex::new(Metrics::new()),
+            shared_arrays: Mutex::default(),
+            counts: Counts::default(),
+            is_marked_failed: AtomicBool::new(false),
+            options: OnceLock::new(),
+            users: OnceLock::new(),
+            began: OnceLock::new(),
+            load: OnceLock::new(),
+            took: OnceLock::new(),
+            stopped: OnceLock::new(),
+            threads: Mutex::default(),
+            warnings: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn options(&self) -> &Options {
+        self.options.get().expect("only init code runs before the options are read")
+    }
+
+    pub(crate) fn users(&self) -> &Users {
+        self.users.get().expect("only init code runs before goose has started")
+    }
+
+    /// Returns the time from the start of `setup` until now, or until the end of `teardown`.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.took.get().copied().or(self.began.get().map(Instant::elapsed)).unwrap_or_default()
+    }
+
+    /// Starts a thread that can run JavaScript, and that [`Test::wake_all`] wakes.
+    pub(crate) fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Arc<Self>) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<Worker<T>, Failure> {
+        let test = Arc::clone(self);
+        let thread = thread::Builder::new().stack_size(limits::THREAD_STACK_BYTES).spawn(move || {
+            test.threads.lock().push(thread::current());
+            work(&test).inspect_err(|failure| test.stop(failure.clone()))
+        });
+        thread.map_err(|error| Exit::Other.because(format!("cannot start a thread: {error}; use fewer VUs")))
+    }
+
+    pub(crate) fn wake_all(&self) {
+        self.threads.lock().iter().for_each(Thread::unpark);
+    }
+
+    /// Interrupts `setup` and all iterations. The first reason counts.
+    pub(crate) fn stop(&self, reason: Failure) {
+        if self.stopped.set(reason).is_ok() {
+            self.wake_all();
+        }
+    }
+
+    /// Fails if the test was stopped.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.stopped.get().cloned().map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn sleep_until(&self, time: Instant) -> Result<(), Failure> {
+        loop {
+            self.check()?;
+            let Some(rest) = time.checked_duration_since(Instant::now()) else { return Ok(()) };
+            thread::park_timeout(rest);
+        }
+    }
+
+    /// Adds samples that belong to no VU.
+    pub(crate) fn record(&self, samples: &[(BuiltIn, f64)], scenario: Option<&str>) {
+        let tags = self.options().tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let tags: Vec<_> = tags.chain(scenario.map(|name| ("scenario", name))).collect();
+        self.metrics.lock().add_built_in(samples, &tags);
+    }
+
+    /// Writes to the standard error, above the progress bar. Ignores a closed pipe.
+    pub(crate) fn print(&self, text: &str) {
+        let _ = self.bar.suspend(|| std::io::stderr().write_all(text.as_bytes()));
+    }
+
+    pub(crate) fn log(&self, level: &str, message: impl Display) {
+        self.print(&format!("{level}[{:04}] {message}\n", self.elapsed().as_secs()));
+    }
+
+    /// Logs a warning about the script once, however many VUs have the same one.
+    pub(crate) fn warn(&self, message: String) {
+        if self.warnings.lock().insert(message.clone()) {
+            self.log("WARN", message);
+        }
+    }
+}
+
+pub(crate) type Worker<T = ()> = JoinHandle<Result<T, Failure>>;
+
+pub(crate) fn join<T>(thread: Worker<T>) -> Result<T, Failure> {
+    thread.join().unwrap_or_else(|_| Err(Exit::Other.because("a thread of the test has panicked")))
+}
+
+/// Waits for all threads, also after one has failed.
+pub(crate) fn join_all(threads: Vec<Worker>) -> Result<(), Failure> {
+    let results: Vec<_> = threads.into_iter().map(join).collect();
+    results.into_iter().collect()
+}

@@ -1,0 +1,131 @@
+//! Reads and judges thresholds such as `'http_req_duration{name:buy}': ['p(95)<500']`.
+
+use std::time::Duration;
+
+use crate::Failure;
+use crate::condition::{self, Operator};
+use crate::metrics::{Id, Kind, Metrics, Stat};
+use crate::options::Field;
+use crate::test::Test;
+
+/// The HTTP client does not report these times.
+const UNSUPPORTED_METRICS: [&str; 2] = ["http_req_sending", "http_req_tls_handshaking"];
+/// The tags that samples get here.
+const SYSTEM_TAGS: &str =
+    "check error error_code expected_response group method name proto scenario status url";
+/// The tags that k6 adds if `systemTags` names them.
+const OPTIONAL_TAGS: [&str; 4] = ["ip", "iter", "ocsp_status", "vu"];
+
+pub(crate) struct Threshold {
+    metric: Id,
+    series: usize,
+    /// The condition as the script has written it.
+    pub(crate) source: String,
+    pub(crate) stat_name: String,
+    stat: Stat,
+    operator: Operator,
+    limit: f64,
+    /// From when on a miss stops the test.
+    pub(crate) aborts_after: Option<Duration>,
+}
+
+pub(crate) struct Verdict<'a> {
+    pub(crate) threshold: &'a Threshold,
+    pub(crate) series: String,
+    pub(crate) value: f64,
+    pub(crate) has_samples: bool,
+    pub(crate) is_met: bool,
+}
+
+/// Reads the thresholds, and creates the series that they select.
+pub(crate) fn read_all(test: &Test, options: &mut Field) -> Result<Vec<Threshold>, Failure> {
+    let system_tags = options.take("systemTags", Field::items)?;
+    let selectors = options.take("thresholds", Field::members)?.filter(|_| !test.args.no_thresholds);
+    let mut metrics = test.metrics.lock();
+    let mut thresholds = Vec::new();
+    for selector in selectors.unwrap_or_default() {
+        let (metric, series) = select(&mut metrics, selector.name(), system_tags.as_deref())
+            .map_err(|why| selector.invalid(why))?;
+        for rule in selector.items()? {
+            thresholds.push(Threshold::read(rule, metric, series, metrics.all[metric].kind)?);
+        }
+    }
+    Ok(thresholds)
+}
+
+fn select(
+    metrics: &mut Metrics,
+    selector: &str,
+    system_tags: Option<&[Field]>,
+) -> Result<(Id, usize), String> {
+    let (name, filter) = match selector.split_once('{') {
+        Some((name, rest)) => (name, rest.strip_suffix('}').ok_or("the tags must end with }")?.trim()),
+        None => (selector, ""),
+    };
+    let mut tags = Vec::new();
+    for tag in filter.split_terminator(',') {
+        let (key, value) = tag.split_once(':').ok_or("write a tag as name:value")?;
+        let [key, value] = [key, value].map(|text| text.trim().trim_matches(['"', '\'']));
+        let is_listed = system_tags.map(|tags| tags.iter().any(|tag| tag.value == key));
+        if key == "tls_version" || (is_listed == Some(true) && OPTIONAL_TAGS.contains(&key)) {
+            return Err(format!("the tag `{key}` is not supported"));
+        }
+        if is_listed == Some(false) && SYSTEM_TAGS.split(' ').any(|tag| tag == key) {
+            return Err(format!("`systemTags` switches the tag `{key}` off"));
+        }
+        tags.push((key.to_owned(), value.to_owned()));
+    }
+    if UNSUPPORTED_METRICS.contains(&name) {
+        return Err("this metric is not supported".to_owned());
+    }
+    let (id, _, metric) =
+        metrics.all.get_full_mut(name).ok_or_else(|| format!("there is no metric `{name}`"))?;
+    let series = metric.select(&format!("{name}{{{filter}}}"), tags);
+    metric.series[0].is_watched = true;
+    metric.series[series].is_watched = true;
+    Ok((id, series))
+}
+
+impl Threshold {
+    fn read(mut rule: Field, metric: Id, series: usize, kind: Kind) -> Result<Self, Failure> {
+        let mut aborts_after = None;
+        if rule.value.is_object() {
+            let delay = rule.take("delayAbortEval", Field::duration)?.unwrap_or_default();
+            aborts_after = rule.take("abortOnFail", Field::flag)?.unwrap_or(false).then_some(delay);
+            let condition = rule.require("threshold", Ok)?;
+            rule.warn_of_rest()?;
+            rule = condition;
+        }
+        let source: String = rule.parse("a string")?;
+        let (stats, example): (&[&str], _) = match kind {
+            Kind::Counter => (&["count", "rate"], "count==10 or rate>5"),
+            Kind::Gauge => (&["value"], "value<10"),
+            Kind::Rate => (&["rate"], "rate<0.01"),
+            Kind::Trend => (&["avg", "min", "med", "max", "p("], "p(95)<500, or use avg, min, med or max"),
+        };
+        let parse = || {
+            let (name, operator, limit) = condition::parse(&source).filter(|parts| parts.1.symbol != "=")?;
+            let stat = Stat::parse(name).filter(|_| stats.iter().any(|stat| name.starts_with(stat)))?;
+            let (source, stat_name, limit) = (source.clone(), name.to_owned(), limit.parse().ok()?);
+            Some(Self { metric, series, source, stat_name, stat, operator, limit, aborts_after })
+        };
+        parse().ok_or_else(|| {
+            rule.invalid(format!("`{source:.60}` is not a threshold of a {kind:?}: write {example}"))
+        })
+    }
+
+    pub(crate) fn judge(&self, metrics: &mut Metrics, elapsed: Duration) -> Verdict<'_> {
+        let metric = &mut metrics.all[self.metric];
+        let series = &mut metric.series[self.series];
+        let (value, has_samples) = (series.stat(metric.kind, self.stat, elapsed), series.samples > 0);
+        // 0 of 0 is not a rate, so k6 lets it pass. Other empty metrics count as 0.
+        let is_met = self.operator.holds(value, self.limit) || (metric.kind == Kind::Rate && !has_samples);
+        Verdict { threshold: self, series: series.name.clone(), value, has_samples, is_met }
+    }
+}
+
+impl std::fmt::Display for Verdict<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} '{}'", self.series, self.threshold.source)
+    }
+}

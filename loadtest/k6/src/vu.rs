@@ -1,0 +1,173 @@
+//! [`Vu`]: the state of one virtual user, which only its own thread uses.
+//!
+//! A call of the script is *interrupted* at its deadline, or when the test stops. A script can catch the exception that
+//! this causes. So from then on every function of k6 throws, and the engine ends a loop that calls none.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+use rquickjs::{Object, Persistent};
+
+use crate::event_loop::Events;
+use crate::http::{Expected, Jar};
+use crate::metrics::{BuiltIn, Metrics, Tags};
+use crate::test::Test;
+use crate::{Failure, limits};
+
+/// The engine polls after 10,000 jumps and calls. A thread with few polls has only waited for a processor.
+const BUSY_POLLS_MIN: u64 = 100;
+
+pub(crate) struct Vu {
+    pub(crate) test: Arc<Test>,
+    /// Counts from 1. `setup`, `teardown` and `handleSummary` each get a new VU 0.
+    pub(crate) id: usize,
+    pub(crate) is_in_init: Cell<bool>,
+    pub(crate) iteration: Cell<Option<Iteration>>,
+    pub(crate) tags: RefCell<BTreeMap<String, String>>,
+    pub(crate) jar: Jar,
+    /// The jar that the parameters of a request name, while they are read.
+    pub(crate) selected_jar: Cell<Option<Jar>>,
+    pub(crate) expected: RefCell<Option<Expected>>,
+    pub(crate) random: RefCell<SmallRng>,
+    /// Whether this VU has called `test.abort`.
+    pub(crate) has_aborted: Cell<bool>,
+    // These two hold values of the engine, and must be emptied before it is dropped.
+    pub(crate) events: RefCell<Events>,
+    pub(crate) response_prototype: RefCell<Option<Persistent<Object<'static>>>>,
+
+    on_stop: OnStop,
+    deadline: Cell<Instant>,
+    is_interrupted: Cell<bool>,
+    busy_since: Cell<Instant>,
+    busy_polls: Cell<u64>,
+}
+
+/// What a VU does when the test stops. `teardown` and `handleSummary` continue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnStop {
+    Interrupt,
+    Continue,
+}
+
+/// The numbers of an iteration, each from 0.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Iteration {
+    pub(crate) scenario: usize,
+    pub(crate) of_scenario: u64,
+    pub(crate) of_vu: u64,
+    pub(crate) of_vu_in_scenario: u64,
+}
+
+pub(crate) struct Interrupted;
+
+impl Vu {
+    pub(crate) fn new(test: &Arc<Test>, id: usize, on_stop: OnStop) -> Self {
+        Self {
+            test: Arc::clone(test),
+            id,
+            is_in_init: Cell::new(true),
+            iteration: Cell::default(),
+            tags: RefCell::default(),
+            jar: Jar::default(),
+            selected_jar: Cell::default(),
+            expected: RefCell::new(Some([200..=399].into())),
+            random: RefCell::new(SmallRng::seed_from_u64(rand::random())),
+            has_aborted: Cell::new(false),
+            events: RefCell::default(),
+            response_prototype: RefCell::default(),
+            on_stop,
+            deadline: Cell::new(Instant::now() + limits::INIT_TIME),
+            is_interrupted: Cell::new(false),
+            busy_since: Cell::new(Instant::now()),
+            busy_polls: Cell::new(0),
+        }
+    }
+
+    /// Prepares a call of the script.
+    pub(crate) fn begin(&self, deadline: Instant) {
+        self.deadline.set(deadline);
+        self.is_interrupted.set(false);
+        self.busy_polls.set(0);
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.is_interrupted.get()
+    }
+
+    /// Stops the test and the call in progress.
+    pub(crate) fn stop(&self, reason: Failure) {
+        self.is_interrupted.set(true);
+        self.test.stop(reason);
+    }
+
+    /// Answers the engine, which asks regularly whether it must end the running code.
+    pub(crate) fn must_end(&self) -> bool {
+        let now = Instant::now();
+        if self.busy_polls.replace(self.busy_polls.get() + 1) == 0 {
+            self.busy_since.set(now);
+        }
+        self.is_interrupted.update(|is| is || self.is_stuck());
+        self.check(now).is_err()
+    }
+
+    /// Whether the script seems to be in an endless loop.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.busy_polls.get() >= BUSY_POLLS_MIN && self.busy_since.get().elapsed() > self.test.args.busy_limit
+    }
+
+    /// Parks the thread until `is_ready` returns true, or until the time has come.
+    pub(crate) fn wait(
+        &self,
+        until: Option<Instant>,
+        mut is_ready: impl FnMut() -> bool,
+    ) -> Result<(), Interrupted> {
+        let wake = until.map_or(self.deadline.get(), |until| until.min(self.deadline.get()));
+        loop {
+            let now = Instant::now();
+            self.check(now)?;
+            self.busy_polls.set(0);
+            if now >= wake || is_ready() {
+                return Ok(());
+            }
+            std::thread::park_timeout(wake - now);
+        }
+    }
+
+    pub(crate) fn sleep(&self, time: Duration) -> Result<(), Interrupted> {
+        self.wait(Some(Instant::now() + time), || false)
+    }
+
+    /// Replaces the tags with those of the options and the group.
+    pub(crate) fn reset_tags(&self, group: &str) {
+        let group = ("group".to_owned(), group.to_owned());
+        self.tags.replace(self.test.options().tags.iter().cloned().chain([group]).collect());
+    }
+
+    /// Returns the path of the current group.
+    pub(crate) fn group(&self) -> String {
+        self.tags.borrow().get("group").cloned().unwrap_or_default()
+    }
+
+    /// Lets `add` record samples with the tags of this VU and some more.
+    pub(crate) fn record_with(&self, more: &[(String, String)], add: impl FnOnce(&mut Metrics, &Tags)) {
+        let own = self.tags.borrow();
+        let tags = own.iter().chain(more.iter().map(|tag| (&tag.0, &tag.1)));
+        let tags: Vec<_> = tags.map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        add(&mut self.test.metrics.lock(), &tags);
+    }
+
+    pub(crate) fn record(&self, samples: &[(BuiltIn, f64)]) {
+        self.record_with(&[], |metrics, tags| metrics.add_built_in(samples, tags));
+    }
+
+    fn check(&self, now: Instant) -> Result<(), Interrupted> {
+        if now >= self.deadline.get() || (self.on_stop == OnStop::Interrupt && self.test.check().is_err()) {
+            self.is_interrupted.set(true);
+        }
+        if self.is_interrupted() { Err(Interrupted) } else { Ok(()) }
+    }
+}
