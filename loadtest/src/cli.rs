@@ -6,9 +6,10 @@ use std::time::Duration;
 use clap::builder::{ArgPredicate, TypedValueParser as _};
 use clap::{Parser, Subcommand, ValueEnum};
 use goose::config::GooseConfiguration;
+use goose_k6::RunArgs;
 use service_kit::PresenterArgs;
 use service_kit::args::ms;
-use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
+use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
 use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};
@@ -16,7 +17,8 @@ use crate::parse::{self, list, strategies};
 const EXIT_HELP: &str = "\
 Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing) ·
 3 usage, environment, or cut short · 4 a threshold missed.
-`none` and `process` promise nothing, so what they break does not count as a broken promise.";
+`none` and `process` promise nothing, so what they break does not count as a broken promise.
+`loadtest run` has the exit statuses of k6.";
 
 /// Sends concurrent buyers to a ticket shop, and counts oversold seats and double charges.
 #[derive(Debug, Parser)]
@@ -30,9 +32,12 @@ pub struct Args {
 /// The measurements.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run four experiments with goose, each without and with its protection
+    /// Run four experiments with goose, each without and with its protection; or a k6 script with each strategy
     #[command(after_help = COMPARE_HELP)]
     Compare(CompareArgs),
+    /// Run a k6 script on goose, against any HTTP server
+    #[command(after_help = RUN_HELP)]
+    Run(RunArgs),
     /// Run a goose load test: buyers arrive steadily and buy tickets of many events
     #[command(after_help = SALE_HELP)]
     Sale(Box<SaleArgs>),
@@ -45,6 +50,16 @@ pub enum Command {
         shell: clap_complete::Shell,
     },
 }
+
+const RUN_HELP: &str = "\
+Examples:
+  loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none    against the shop at http://127.0.0.1:8080
+  loadtest run script.js --vus 50 --duration 30s
+  loadtest run script.js --stage 10s:100 --stage 5s:0 --report-file report.html
+
+Exit status, as in k6: 0 passed · 99 a threshold missed · 100, 101 setup or teardown timed out · 104 a wrong option ·
+105 interrupted · 107 an error in the script · 108 test.abort() · 110 test.fail() · 255 anything else.
+docs/load-tests.md lists what is supported.";
 
 /// The shop that is measured.
 #[derive(Debug, Clone, clap::Args)]
@@ -150,11 +165,33 @@ Examples:
   loadtest compare --strategies none --widen-ms 5        make the race easier to hit
   loadtest compare --experiments lost-reply              a lock does not prevent a second charge after a lost reply
   loadtest compare --events 100 --capacity 10            1000 buyers without a hot event
+  loadtest compare --script my.js --strategies none,raft  a k6 script, with an audit after each run
   loadtest compare --target http://127.0.0.1:8080        against a running shop";
 
 /// Flags of `loadtest compare`.
 #[derive(Debug, Clone, Parser)]
 pub struct CompareArgs {
+    /// Run this k6 script instead of the experiments, by default in one round. It gets BASE_URL, STRATEGY and
+    /// PRESENTER_TOKEN in __ENV, and the events that it creates are audited
+    #[arg(
+        long,
+        env = "LOADTEST_COMPARE_SCRIPT",
+        value_name = "FILE.js",
+        conflicts_with_all = ["experiments", "events", "capacity", "buyers", "seed", "retry_for", "no_storm", "max_p99_ms"]
+    )]
+    pub script: Option<PathBuf>,
+
+    /// Add a variable to __ENV of the script; repeatable
+    #[arg(
+        short,
+        long,
+        env = "LOADTEST_ENV",
+        hide_env_values = true,
+        value_name = "NAME=VALUE",
+        requires = "script"
+    )]
+    pub env: Vec<String>,
+
     /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply; or `all`. With --strategies
     /// or --no-storm, the default is last-tickets
     #[arg(
@@ -189,14 +226,20 @@ pub struct CompareArgs {
     pub buyers: u32,
 
     /// Rounds of each side; the report has each and the medians (1 to 100)
-    #[arg(long, env = "LOADTEST_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(
+        long,
+        env = "LOADTEST_ROUNDS",
+        default_value_t = 5,
+        default_value_if("script", ArgPredicate::IsPresent, "1"),
+        value_parser = clap::value_parser!(u32).range(1..=100)
+    )]
     pub rounds: u32,
 
     /// First seed. Round n uses seed + n, so all strategies have the same buyers
     #[arg(long, env = "LOADTEST_SEED", default_value_t = 1)]
     pub seed: u64,
 
-    /// Folder for report.html and report.json (created if it does not exist)
+    /// Folder for report.html and report.json, or for script.json (created if it does not exist)
     #[arg(long, env = "LOADTEST_OUT", default_value = "loadtest-report")]
     pub out: PathBuf,
 
@@ -231,6 +274,16 @@ pub struct CompareArgs {
 }
 
 impl CompareArgs {
+    /// Returns the fault of `--widen-ms`.
+    pub(crate) fn widening(&self) -> Option<FaultSpec> {
+        let effect = Effect::Delay(Duration::from_millis(self.widen_ms));
+        (self.widen_ms > 0).then(|| FaultSpec {
+            point: "inventory.critical-section".to_owned(),
+            effect,
+            percent: 100,
+        })
+    }
+
     /// Returns the charge strategy of all sides that do not compare it.
     pub(crate) fn charge_strategy(&self) -> ChargeStrategy {
         let needs_cluster = self.experiments != [Experiment::LastTickets]
@@ -255,13 +308,14 @@ Examples:
   loadtest sale --host http://127.0.0.1:8080                    against a running shop
 
 Thresholds of --threshold and of the script both apply. The controllers of goose are closed, unless you ask for one with
---telnet-port, --telnet-host, --websocket or --no-autostart.";
+--telnet-port, --telnet-host, --websocket or --no-autostart. This build of goose has no dashboard and writes no PDF.
+--no-gzip, --sticky-follow and --accept-invalid-certs have no effect.";
 
-/// Flags of `loadtest sale`, and all options of goose.
+/// Flags of `loadtest sale`, and the options of goose.
 #[derive(Debug, Clone, Parser)]
 #[command(mut_arg("test_plan", |flag| flag.value_parser(parse::test_plan)))]
 pub struct SaleArgs {
-    /// File with stages of virtual users and with thresholds
+    /// TOML file with stages of virtual users and with thresholds
     #[arg(long, env = "LOADTEST_SCRIPT", value_name = "FILE")]
     pub script: Option<PathBuf>,
 

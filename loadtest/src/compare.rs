@@ -2,6 +2,9 @@
 //!
 //! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
 
+mod scripted;
+mod traffic;
+
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -22,6 +25,9 @@ use crate::target::Target;
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
+    if let Some(script) = &args.script {
+        return scripted::run(args, script).await;
+    }
     let target = Target::open(&args.shop).await?;
     let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
     for &experiment in &args.experiments {

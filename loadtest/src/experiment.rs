@@ -4,8 +4,6 @@
 //! one possible cause. The charge strategy switches the locks of checkout and billing together, but each experiment sends
 //! its duplicates to only one of the two.
 
-use std::time::Duration;
-
 use buyers::{Plan, RunId, StormPlan};
 use serde::Serialize;
 use ticketing_types::billing::Card;
@@ -102,17 +100,14 @@ impl Experiment {
             ..Plan::new(RunId::fresh(), Strategy::Raft)
         };
         match self {
-            Self::LastTickets => {
-                let delay = Effect::Delay(Duration::from_millis(args.widen_ms));
-                Plan {
-                    events: args.events,
-                    capacity: args.capacity,
-                    buyers: args.buyers,
-                    storm: (!args.no_storm).then(StormPlan::default),
-                    fault: (args.widen_ms > 0).then(|| fault("inventory.critical-section", delay)),
-                    ..plan
-                }
-            }
+            Self::LastTickets => Plan {
+                events: args.events,
+                capacity: args.capacity,
+                buyers: args.buyers,
+                storm: (!args.no_storm).then(StormPlan::default),
+                fault: args.widening(),
+                ..plan
+            },
             Self::DoubleClick => Plan { clicks: 2, ..plan },
             Self::DeliveredTwice => Plan {
                 // With a stable key, the card processor would stop the duplicate on both sides.

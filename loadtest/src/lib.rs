@@ -7,7 +7,8 @@
 //! | [`cli`] | the flags; `parse` reads their values |
 //! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
 //! | [`experiment`] | the four experiments, and the one setting that each changes |
-//! | [`sale`] | a steady arrival of buyers, with a `script` and each `threshold` |
+//! | [`run`] | a k6 script; the crate `goose-k6` runs it, and [`compare`] can audit it |
+//! | [`sale`] | a steady arrival of buyers, with a TOML `script` and each `threshold` |
 //! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`target`] | the shop that is measured |
@@ -19,6 +20,7 @@ pub mod compare;
 pub mod experiment;
 mod parse;
 pub mod report;
+pub mod run;
 pub mod sale;
 mod script;
 pub mod target;

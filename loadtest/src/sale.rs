@@ -1,6 +1,6 @@
 //! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
 //!
-//! The options of goose work here. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
+//! The schedule, the logs and the reports are options of goose. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
 //! After goose's metrics come the audit of all events and the verdict, as in `loadtest compare`.
 
 mod schedule;

@@ -80,6 +80,10 @@ impl Script {
     /// Reads a script file. An error names the line.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let (name, size_max) = (path.display(), SIZE_MAX_KIB * 1024);
+        ensure!(
+            path.extension().is_none_or(|kind| kind != "js" && kind != "mjs"),
+            "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"
+        );
         let mut bytes = Vec::new();
         // Not the size that the file reports: a pipe has none.
         let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
@@ -120,8 +124,9 @@ mod tests {
     #[test]
     fn the_scripts_of_this_repository_can_be_read() {
         let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).expect("a folder");
-        let plans =
-            scripts.map(|file| Script::read(&file.expect("a file").path()).expect("a script").steps());
+        let scripts = scripts.map(|file| file.expect("a file").path());
+        let scripts = scripts.filter(|path| path.extension().is_some_and(|kind| kind == "toml"));
+        let plans = scripts.map(|path| Script::read(&path).expect("a script").steps());
         assert!(plans.count() >= 2);
     }
 

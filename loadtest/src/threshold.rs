@@ -4,6 +4,7 @@
 //! audit are judged here.
 
 use buyers::RoundReport;
+use goose_k6::condition::{self, Operator};
 use serde::Deserialize;
 
 use crate::parse;
@@ -16,11 +17,6 @@ const COUNTS: [Count; 4] = [
     ("double_charged", |report| report.double_charged),
     ("sold", |report| report.sold),
 ];
-
-/// `<=` comes before `<`, because the first match counts.
-type Operator = (&'static str, fn(&i64, &i64) -> bool);
-const OPERATORS: [Operator; 6] =
-    [("==", i64::eq), ("<=", i64::le), (">=", i64::ge), ("<", i64::lt), (">", i64::gt), ("=", i64::eq)];
 
 /// A condition on the result of a sale.
 #[derive(Debug, Deserialize)]
@@ -49,16 +45,15 @@ impl Threshold {
     fn parse(text: &str) -> Option<Self> {
         let of_goose =
             |rule: String| rule.parse::<goose::threshold::Threshold>().is_ok().then_some(Self::Goose(rule));
-        let (operator, (name, value)) =
-            OPERATORS.into_iter().find_map(|operator| Some((operator, text.split_once(operator.0)?)))?;
+        let (name, operator, value) = condition::parse(text)?;
         // k6 writes `p(95)`.
-        let name = name.trim().to_lowercase().replace(['(', ')'], "").replace('-', "_");
+        let name = name.to_lowercase().replace(['(', ')'], "").replace('-', "_");
         if let Some(count) = COUNTS.into_iter().find(|count| count.0 == name) {
-            return Some(Self::Count(count, operator, value.trim().parse().ok()?));
+            return Some(Self::Count(count, operator, value.parse().ok()?));
         }
-        let start = format!("{} {}", name.replace('_', "-"), operator.0);
+        let start = format!("{} {}", name.replace('_', "-"), operator.symbol);
         of_goose(text.to_owned())
-            .or_else(|| of_goose(format!("{start} {}", value.trim())))
+            .or_else(|| of_goose(format!("{start} {value}")))
             .or_else(|| of_goose(format!("{start} {}ms", parse::milliseconds(value).ok()?)))
     }
 
@@ -73,8 +68,8 @@ impl Threshold {
     /// Returns the threshold and the real number, if the report misses it.
     pub(crate) fn missed_by(&self, report: &RoundReport) -> Option<String> {
         match self {
-            Self::Count((name, of), (operator, holds), limit) if !holds(&of(report), limit) => {
-                Some(format!("{name} {operator} {limit}, it was {}", of(report)))
+            Self::Count((name, of), operator, limit) if !operator.holds(of(report) as f64, *limit as f64) => {
+                Some(format!("{name} {} {limit}, it was {}", operator.symbol, of(report)))
             }
             _ => None,
         }
@@ -89,15 +84,18 @@ mod tests {
     fn a_threshold_is_read_as_people_type_it() {
         assert!(matches!(
             Threshold::parse("oversold==0"),
-            Some(Threshold::Count(("oversold", _), ("==", _), 0))
+            Some(Threshold::Count(("oversold", _), Operator { symbol: "==", .. }, 0))
         ));
-        assert!(matches!(Threshold::parse("Sold >=5"), Some(Threshold::Count(("sold", _), (">=", _), 5))));
+        assert!(matches!(
+            Threshold::parse("Sold >=5"),
+            Some(Threshold::Count(("sold", _), Operator { symbol: ">=", .. }, 5))
+        ));
         for (typed, rule) in
             [("p(95)<500", "p95 < 500"), ("max<1m30s", "max < 90000ms"), ("error_rate<1%", "error-rate < 1%")]
         {
             assert_eq!(Threshold::parse(typed).expect(typed).rule_of_goose().expect(typed), rule);
         }
-        for wrong in ["sold != 0", "sold == 1,000", "p95", "error-rate < 1s"] {
+        for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s"] {
             assert!(Threshold::parse(wrong).is_none(), "{wrong}");
         }
     }

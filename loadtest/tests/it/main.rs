@@ -6,6 +6,7 @@
 mod toy;
 
 mod figures;
+mod k6;
 mod surroundings;
 
 use std::path::Path;

@@ -14,6 +14,8 @@ const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 
 /// Sends a signal when goose has started, and returns the exit status when `loadtest` and its shop have ended.
 async fn status_after(signal: &str, words: &str) -> Option<i32> {
     let out = tempfile::tempdir().unwrap();
+    let script = "import { sleep } from 'k6'; export default () => sleep(600);";
+    std::fs::write(out.path().join("sleep.js"), script).unwrap();
     let mut command = command(words, out.path());
     command.env("TMPDIR", out.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
@@ -31,6 +33,11 @@ async fn status_after(signal: &str, words: &str) -> Option<i32> {
 #[tokio::test]
 async fn the_shop_ends_when_the_load_test_is_killed() {
     assert_eq!(status_after("KILL", "sale --users 1").await, None);
+}
+
+#[tokio::test]
+async fn the_shop_ends_when_a_comparison_with_a_script_is_interrupted() {
+    assert_eq!(status_after("INT", "compare --script sleep.js").await, Some(3));
 }
 
 #[tokio::test]

@@ -1,0 +1,52 @@
+// 100 buyers want 10 seats at the same moment. This file needs no other one.
+//
+//   loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none
+import http from 'k6/http';
+import { check, fail } from 'k6';
+import { Counter } from 'k6/metrics';
+
+const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
+const BUYERS = Number(__ENV.BUYERS || 100);
+const SEATS = Number(__ENV.SEATS || 10);
+const headers = {
+  'Content-Type': 'application/json',
+  'Lock-Strategy': __ENV.STRATEGY || 'raft',
+  ...(__ENV.FAULT && { Fault: __ENV.FAULT }),
+  ...(__ENV.PRESENTER_TOKEN && { Authorization: `Bearer ${__ENV.PRESENTER_TOKEN}` }),
+};
+
+const sold = new Counter('sold');
+const oversold = new Counter('oversold');
+
+// "Sold out" (409) is a correct answer.
+http.setResponseCallback(http.expectedStatuses(200, 201, 409));
+
+/** @type {import('k6/options').Options} */
+export const options = {
+  scenarios: { rush: { executor: 'per-vu-iterations', vus: BUYERS, iterations: 1 } },
+  thresholds: { sold: [`count==${Math.min(SEATS, BUYERS)}`], oversold: ['count==0'], http_req_failed: ['rate==0'] },
+};
+
+/** @returns {string} the id of a new event */
+export function setup() {
+  const id = `rush-${Date.now()}`;
+  const event = { id, name: id, capacity: SEATS, price: { amount_minor: 4900, currency: 'EUR' } };
+  const res = http.post(`${BASE_URL}/v1/events`, JSON.stringify(event), { headers });
+  if (res.status !== 201) fail(`cannot create an event in the shop at BASE_URL: ${res.error || res.body}`);
+  return id;
+}
+
+/** @param {string} event */
+export default function (event) {
+  const order = { buyer: `buyer-${__VU}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
+  const res = http.post(`${BASE_URL}/v1/purchases`, JSON.stringify(order), {
+    headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
+  });
+  check(res, { 'a ticket, or sold out': (r) => r.status === 201 || String(r.body).includes('sold-out') });
+  sold.add(res.status === 201);
+}
+
+/** @param {string} event */
+export function teardown(event) {
+  oversold.add(Number(http.get(`${BASE_URL}/v1/audit/${event}?wait=5s`).json('oversold')));
+}

@@ -1,0 +1,52 @@
+// The requests that several scripts send. To test another shop, change this file.
+import http from 'k6/http';
+import { fail } from 'k6';
+import { Counter } from 'k6/metrics';
+
+const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
+const headers = {
+  'Content-Type': 'application/json',
+  'Lock-Strategy': __ENV.STRATEGY || 'raft',
+  ...(__ENV.FAULT && { Fault: __ENV.FAULT }),
+  ...(__ENV.PRESENTER_TOKEN && { Authorization: `Bearer ${__ENV.PRESENTER_TOKEN}` }),
+};
+const counters = ['sold', 'oversold', 'double_charged'].map((name) => new Counter(name));
+
+// "Sold out" and "in progress" (409) are correct answers.
+http.setResponseCallback(http.expectedStatuses(200, 201, 409));
+
+/** The thresholds that a correct shop meets. */
+export const correct = { oversold: ['count==0'], double_charged: ['count==0'], http_req_failed: ['rate==0'] };
+
+/**
+ * @param {number} capacity
+ * @returns {string} the id of a new event
+ */
+export function createEvent(capacity) {
+  const id = `load-${Date.now()}`;
+  const event = { id, name: id, capacity, price: { amount_minor: 4900, currency: 'EUR' } };
+  const res = http.post(`${BASE_URL}/v1/events`, JSON.stringify(event), { headers });
+  if (res.status !== 201) fail(`cannot create an event in the shop at BASE_URL: ${res.error || res.body}`);
+  return id;
+}
+
+/**
+ * Returns the request of a new buyer for one ticket, for `http.request` or `http.batch`.
+ * @param {string} event
+ * @returns {[string, string, string, import('k6/http').Params]}
+ */
+export function purchase(event) {
+  const order = { buyer: `buyer-${__VU}-${__ITER}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
+  const params = { headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() }, tags: { name: 'purchase' } };
+  return ['POST', `${BASE_URL}/v1/purchases`, JSON.stringify(order), params];
+}
+
+/**
+ * Adds the numbers of the shop's audit to the counters.
+ * @param {string} event
+ */
+export function audit(event) {
+  const res = http.get(`${BASE_URL}/v1/audit/${event}?wait=5s`);
+  if (res.status !== 200) fail(`no audit: ${res.error || res.body}`);
+  for (const counter of counters) counter.add(Number(res.json(counter.name)));
+}

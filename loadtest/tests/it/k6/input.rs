@@ -1,0 +1,161 @@
+//! `loadtest run` with bad input, at its limits, and with what k6 does not have.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
+
+use super::{echo_server, script};
+use crate::{command, loadtest, run};
+
+async fn assert_ends(code: &str, flags: &str, status: i32, message: &str) {
+    let (exit, text) = loadtest(format!("run s.js {flags}").trim(), script(code).path()).await;
+    assert_eq!((exit, text.contains(message)), (Some(status), true), "{code}: {text}");
+}
+
+#[tokio::test]
+async fn what_is_not_supported_is_named_with_file_and_line() {
+    for (code, status, message) in [
+        ("// k6/ws\nimport ws from 'k6/ws';", 107, "s.js:3: the module k6/ws is not supported"),
+        (
+            "import 'https://example.invalid/a.js';",
+            107,
+            "s.js:2: the module https://example.invalid/a.js is not",
+        ),
+        ("import './missing.js';", 107, "s.js:2: cannot read missing.js"),
+        ("import {\nother } from 'k6';", 107, "s.js:3: `other` is not supported in k6"),
+        ("export default () => { try {\nhttp.get('').html(); } catch {} };", 107, "loadtest: s.js:3:"),
+        ("export default () => http.get('', { auth: 'ntlm' });", 107, "`auth: 'ntlm'` is not supported"),
+        ("export default () => http.get('', { header: {} });", 0, "parameter `header` has no effect"),
+        (
+            "export const options = {\nhosts: {} };",
+            104,
+            "s.js:3: options.hosts: this option is not supported",
+        ),
+        ("export const options = {\nvsu: 1 };", 0, "s.js:3: options.vsu: this option has no effect"),
+        (
+            "export const options = { scenarios: { a: {\nexecutor: 'externally-controlled' } } };",
+            104,
+            "s.js:3: ",
+        ),
+        ("export const options = { thresholds: {\nhttp_req_sending: [] } };", 104, "s.js:3: "),
+        ("export const options = { iterations: Number('many') };", 104, "found \"NaN\""),
+        (
+            "export const options = { thresholds: { vus: [{ threshold: 'value<9',\nabort: 1 }] } };",
+            0,
+            "s.js:3: ",
+        ),
+        ("\nlet x = ;", 107, "at s.js:3:"),
+    ] {
+        assert_ends(code, "", status, message).await;
+    }
+}
+
+#[tokio::test]
+async fn a_script_that_exceeds_a_limit_ends_with_a_message() {
+    let endless = "--busy-limit 200ms";
+    for (code, flags, status, message) in [
+        ("for (;;);", endless, 107, "endless loop?"),
+        ("export default () => { for (;;) try { for (;;); } catch {} };", endless, 107, "endless loop?"),
+        ("export default async () => { for (;;) await 1; };", endless, 107, "endless loop?"),
+        (
+            "export default function f() { [f, f].map((f) => Promise.resolve().then(f)); }",
+            endless,
+            107,
+            "endless",
+        ),
+        ("export default function again() { again(); }", "", 107, "endless recursion?"),
+        ("export default () => new ArrayBuffer(1e9);", "", 107, "a VU has at most 512 MiB"),
+        (
+            "export default () => { const s = 'x'.repeat(1e8); sleep(60); };",
+            "--memory-limit-mib 80",
+            107,
+            "than 80 MiB",
+        ),
+        ("export default () => { for (;;) setTimeout(() => {}, 1); };", "", 107, "at most 10000 timers"),
+        ("", "--vus 1000000 --duration 1s", 104, "1000000 VUs are too many: at most 10000"),
+        ("open('/dev/zero');", "", 107, "the limit is 64 MiB"),
+        ("import '/dev/zero';", "", 107, "the limit is 4 MiB"),
+    ] {
+        assert_ends(code, flags, status, message).await;
+    }
+}
+
+#[tokio::test]
+async fn a_file_from_windows_runs_and_keeps_its_line_numbers() {
+    let folder = tempfile::tempdir().unwrap();
+    let code = "\u{feff}// one\r\nexport default function () {\r\n  throw new Error('here');\r\n}\r\n";
+    std::fs::write(folder.path().join("s.js"), code).unwrap();
+    let (status, text) = loadtest("run s.js", folder.path()).await;
+    assert_eq!((status, text.contains("Error: here\n    at s.js:3:")), (Some(0), true));
+    let (status, text) = loadtest("sale --script s.js", folder.path()).await;
+    assert_eq!((status, text.contains("use `loadtest run s.js`")), (Some(3), true));
+}
+
+#[tokio::test]
+async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
+    let url = echo_server().await;
+    let folder = script(&format!(
+        "export default () => {{ console.log('started'); http.get('{url}/?ms=600000'); }};
+         export const teardown = () => http.get('{url}');"
+    ));
+    for signal in ["INT", "TERM"] {
+        let mut command = command("run s.js", folder.path());
+        let mut process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
+        while !log.next_line().await.unwrap().expect("the script starts").contains("started") {}
+        let kill = format!("kill -s {signal} {}", process.id().unwrap());
+        assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+        let output = process.wait_with_output().await.unwrap();
+        let summary = String::from_utf8(output.stdout).unwrap();
+        assert_eq!((output.status.code(), summary.contains(" 0 out of 1\n")), (Some(105), true), "{summary}");
+    }
+}
+
+#[tokio::test]
+async fn goose_counts_each_request_without_a_proxy_and_no_password_is_shown() {
+    let folder = script(
+        "const url = __ENV.URL;
+         http.setResponseCallback(http.expectedStatuses(200, 409));
+         export default () => {
+           http.get(`${url}/?status=409`);
+           http.batch([url, url, `${url}/?status=500`]);
+           http.get(`${url}/?ms=60000`, { timeout: 10 });
+         };",
+    );
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_nonblocking(true).unwrap();
+    let mut command = command("run s.js -u 2 -i 4 --report-file report.json", folder.path());
+    command.env("URL", echo_server().await.replace("//", "//me:hunter2@"));
+    command.env("HTTP_PROXY", format!("http://{}", proxy.local_addr().unwrap()));
+    command.env_remove("NO_PROXY").env_remove("no_proxy");
+    let (status, text) =
+        run(command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", folder.path())).await;
+    assert_eq!((status, text.contains("8 out of 20")), (Some(0), true));
+    let report = crate::report(folder.path());
+    let counts = &report["raw_metrics"]["requests"]["GET /"];
+    assert_eq!([&counts["success_count"], &counts["fail_count"]], [12, 8]);
+    assert!(proxy.accept().is_err() && !format!("{text}{report}").contains("hunter2"));
+}
+
+#[tokio::test]
+async fn the_libraries_need_no_download_and_the_output_is_only_that_of_the_script() {
+    let folder = script(
+        "import * as utils from 'https://jslib.k6.io/k6-utils/1.4.0/index.js';
+         import { jUnit, textSummary } from 'https://jslib.k6.io/k6-summary/0.0.2/index.js';
+         export const options = { thresholds: { iterations: ['count<2'] } };
+         export const handleSummary = (data) => ({
+           'summary.txt': textSummary(data, { indent: '>' }) + jUnit(data),
+           stdout: JSON.stringify([
+             [...new Set(Array.from({ length: 200 }, () => utils.randomIntBetween(1, 3)))].sort(),
+             utils.uuidv4().length, utils.randomString(3, 'a'), utils.findBetween('a(b)c(d)', '(', ')', true),
+           ]),
+         });",
+    );
+    let output = command("run s.js", folder.path()).output().await.unwrap();
+    let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(printed, serde_json::json!([[1, 2, 3], 36, "aaa", ["b", "d"]]));
+    let file = std::fs::read_to_string(folder.path().join("summary.txt")).unwrap();
+    assert!(file.contains("\n>  ✓ iterations...") && file.contains("\"iterations - count&lt;2\""), "{file}");
+}

@@ -1,0 +1,67 @@
+//! k6 scripts: beside the real k6, with bad input, and with a real shop.
+
+mod input;
+mod parity;
+mod shop;
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use axum::extract::Query;
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Redirect};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// The first line of each script that a test writes.
+const IMPORTS: &str =
+    "import http from 'k6/http'; import { sleep } from 'k6'; import exec from 'k6/execution';";
+
+/// Returns a folder with `s.js`, which has this code from line 2 on, and a default function.
+fn script(code: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let default = if code.contains("export default") { "" } else { "export default function () {}" };
+    std::fs::write(folder.path().join("s.js"), format!("{IMPORTS}\n{code}\n{default}")).unwrap();
+    folder
+}
+
+/// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a delay in `ms`,
+/// and headers.
+async fn echo_server() -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let again = axum::routing::get(async || Redirect::to("/again"));
+    tokio::spawn(
+        axum::serve(listener, axum::Router::new().route("/again", again).fallback(echo)).into_future(),
+    );
+    url
+}
+
+async fn echo(
+    method: Method,
+    uri: Uri,
+    Query(query): Query<Vec<(String, String)>>,
+    mut sent: HeaderMap,
+    body: String,
+) -> impl IntoResponse {
+    let (mut status, mut headers) = (StatusCode::OK, HeaderMap::new());
+    for (name, value) in query {
+        match name.as_str() {
+            "status" => status = value.parse().unwrap(),
+            "ms" => tokio::time::sleep(Duration::from_millis(value.parse().unwrap())).await,
+            _ => _ = headers.append(HeaderName::try_from(name).unwrap(), value.parse().unwrap()),
+        }
+    }
+    // Our HTTP client always sends this header, and that of k6 does not.
+    sent.remove("accept");
+    let sent: Value = sent.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
+    let description =
+        json!({ "method": method.as_str(), "uri": uri.to_string(), "headers": sent, "body": body });
+    let mut body = if uri.path() == "/mirror" { body } else { description.to_string() }.into_bytes();
+    if headers.contains_key("content-encoding") {
+        let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        packed.write_all(&body).unwrap();
+        body = packed.finish().unwrap();
+    }
+    (status, headers, body)
+}

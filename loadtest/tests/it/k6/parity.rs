@@ -1,0 +1,163 @@
+//! The same script gives the same result under `loadtest run` and under the real k6.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use futures::StreamExt as _;
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::{echo_server, script};
+
+/// Metrics that depend on the speed or on the HTTP client, or that only k6 has.
+const NOT_COMPARED: [&str; 4] = ["vus", "data_", "http_req_sending", "http_req_tls_handshaking"];
+
+/// Checks the exit status of both programs, and compares their facts that `is_compared` selects.
+pub(super) async fn assert_same(script: &Path, flags: &str, status: i32, is_compared: fn(&str) -> bool) {
+    let ours = facts(Command::new(env!("CARGO_BIN_EXE_loadtest")).arg("run"), script, flags, status).await;
+    if Command::new("k6").arg("version").output().await.is_err() {
+        return testkit::skip("k6 1.2 on the PATH: https://grafana.com/docs/k6/latest/set-up/install-k6/");
+    }
+    let theirs =
+        facts(Command::new("k6").args(["run", "--address=", "--log-format=raw"]), script, flags, status)
+            .await;
+    let [only_ours, only_theirs] = [ours.difference(&theirs), theirs.difference(&ours)].map(|facts| {
+        facts.filter(|fact| is_compared(fact)).map(|fact| format!("  {fact}\n")).collect::<String>()
+    });
+    assert!(
+        only_ours == only_theirs,
+        "{}\nonly we:\n{only_ours}only k6:\n{only_theirs}",
+        title(script, flags)
+    );
+}
+
+/// Returns the lines that the script has marked with `>>`, and the exported summary without its times.
+async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -> BTreeSet<String> {
+    let export = tempfile::NamedTempFile::new().unwrap();
+    program.args(["--no-usage-report", "--quiet", "--summary-export"]).args([export.path(), script]);
+    let (exit, text) =
+        crate::run(program.args(flags.split_whitespace()).env("NO_PROXY", "*").kill_on_drop(true)).await;
+    assert_eq!(exit, Some(status), "{program:?}: {}", title(script, flags));
+    // The init code runs a different number of times, so repeated lines count once.
+    let mut facts: BTreeSet<_> =
+        text.lines().filter_map(|line| Some(line.split_once(">> ")?.1.to_owned())).collect();
+    let Ok(summary) = std::fs::read_to_string(export.path()).unwrap().parse::<Value>() else { return facts };
+    facts.extend(["root_group", "setup_data"].map(|part| format!("{part} {}", summary[part])));
+    let metrics = summary["metrics"].as_object().unwrap().iter();
+    for (name, values) in
+        metrics.filter(|(name, _)| !NOT_COMPARED.iter().any(|start| name.starts_with(start)))
+    {
+        let is_timed =
+            values.get("avg").is_some() && (name.starts_with("http_") || name.contains("_duration"));
+        facts.extend(values.as_object().unwrap().iter().map(|(stat, value)| match value.as_f64() {
+            Some(_) if stat == "rate" || (is_timed && stat != "count") => format!("{name} {stat}"),
+            Some(number) => format!("{name} {stat} {number:.6}"),
+            None => format!("{name} {stat} {value}"),
+        }));
+    }
+    facts
+}
+
+fn title(script: &Path, flags: &str) -> String {
+    format!("{} {flags}", std::fs::read_to_string(script).unwrap().lines().nth(1).unwrap())
+}
+
+async fn same_file(name: &str, status: i32) {
+    // The port is ours, and refuses connections.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let (server, closed) = (echo_server().await, closed.local_addr().unwrap());
+    let flags = format!("-e BASE_URL={server} -e CLOSED_URL=http://{closed} -e WORD=a=b,c");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts").join(name);
+    assert_same(&file, &flags, status, |_| true).await;
+}
+
+/// Each case has code, flags and an exit status.
+async fn same_code(cases: impl IntoIterator<Item = (String, &str, i32)>) {
+    let check = async |(code, flags, status): (String, &str, i32)| {
+        assert_same(&script(&code).path().join("s.js"), flags, status, |_| true).await;
+    };
+    futures::stream::iter(cases).for_each_concurrent(3, check).await;
+}
+
+#[tokio::test]
+async fn a_server_gets_the_same_requests() {
+    same_file("requests.js", 0).await;
+}
+
+#[tokio::test]
+async fn a_script_gets_the_same_responses_and_cookies() {
+    same_file("responses.js", 0).await;
+}
+
+#[tokio::test]
+async fn checks_and_groups_count_the_same() {
+    same_file("core.js", 0).await;
+}
+
+#[tokio::test]
+async fn metrics_and_thresholds_have_the_same_values() {
+    same_file("metrics.js", 99).await;
+}
+
+#[tokio::test]
+async fn the_life_cycle_passes_the_same_data() {
+    same_file("life-cycle.js", 0).await;
+}
+
+#[tokio::test]
+async fn modules_return_the_same_and_a_later_scenario_reuses_the_vu() {
+    same_file("modules.js", 0).await;
+}
+
+#[tokio::test]
+async fn executors_start_drop_and_interrupt_the_same_iterations_against_a_slow_server() {
+    same_file("executors.js", 0).await;
+}
+
+#[tokio::test]
+async fn options_and_flags_mean_the_same() {
+    let cases = [
+        ("vus: 3", "", 0),
+        ("vus: 2, duration: '1s'", "", 0),
+        ("vus: 2, stages: [{ duration: '1s', target: 2 }]", "", 0),
+        ("vus: 2, duration: '1m'", "--iterations 2", 0),
+        ("scenarios: { a: { executor: 'per-vu-iterations' } }", "--vus 3 --duration 1s", 0),
+        ("iterations: 9", "--stage 0s:2 --stage 1s:2", 0),
+        ("", "-e K6_VUS=2 -e K6_ITERATIONS=2", 0),
+        ("vus: 3, iterations: 2", "", 104),
+        ("duration: 'soon'", "", 104),
+        ("duration: 30", "", 104),
+        ("duration: '1s', stages: [{ duration: '1s', target: 1 }]", "", 104),
+        ("scenarios: { a: { executor: 'shared-iterations', exec: 'missing' } }", "", 104),
+        ("thresholds: { missing: ['count==0'] }", "", 104),
+        ("thresholds: { iterations: ['p(95)<1'] }", "", 104),
+        ("", "--duration 1", 255),
+    ];
+    let code = |options| format!("export const options = {{ {options} }}; export default () => sleep(1.5);");
+    same_code(cases.map(|(options, flags, status)| (code(options), flags, status))).await;
+}
+
+#[tokio::test]
+async fn a_test_ends_early_with_the_same_status() {
+    let cases = [
+        ("throw new Error('init');", 107),
+        ("export function setup() { throw 1; }", 107),
+        ("export const setup = () => 'throw';", 107),
+        ("export const options = { setupTimeout: '200ms' }; export function setup() { for (;;); }", 100),
+        ("export const options = { teardownTimeout: '1s' }; export const setup = () => 600;", 101),
+        ("export function setup() { exec.test.abort(); }", 108),
+        ("export default () => { try { exec.test.abort('no'); } catch { console.log('>> caught'); } };", 108),
+        ("export default () => exec.test.fail('no');", 110),
+        ("export default () => { Promise.reject(1); setTimeout(() => console.log('>> late'), 500); };", 0),
+        ("export function handleSummary() { throw 1; }", 0),
+        (
+            "const rule = { threshold: 'count<1', abortOnFail: true };
+             export const options = { duration: '10m', thresholds: { iterations: [rule] } };
+             export default () => sleep(600 * __ITER);",
+            99,
+        ),
+    ];
+    let teardown = "export function teardown(data) { console.log('>> teardown'); if (data === 'throw') throw 1; sleep(data); }";
+    same_code(cases.map(|(code, status)| (format!("{code}\n{teardown}"), "", status))).await;
+}
