@@ -37,7 +37,7 @@ pub(crate) fn load<T>(vu: Vu, work: impl FnOnce(&Script) -> Result<T, Failure>) 
             }
         };
         vu.events.take();
-        vu.response_prototype.take();
+        vu.response_class.take();
         result
     })
 }

@@ -37,7 +37,7 @@ pub(crate) struct Vu {
     pub(crate) has_aborted: Cell<bool>,
     // These two hold values of the engine, and must be emptied before it is dropped.
     pub(crate) events: RefCell<Events>,
-    pub(crate) response_prototype: RefCell<Option<Persistent<Object<'static>>>>,
+    pub(crate) response_class: RefCell<Option<[Persistent<Object<'static>>; 2]>>,
 
     on_stop: OnStop,
     deadline: Cell<Instant>,
@@ -78,7 +78,7 @@ impl Vu {
             random: RefCell::new(SmallRng::seed_from_u64(rand::random())),
             has_aborted: Cell::new(false),
             events: RefCell::default(),
-            response_prototype: RefCell::default(),
+            response_class: RefCell::default(),
             on_stop,
             deadline: Cell::new(Instant::now() + limits::INIT_TIME),
             is_interrupted: Cell::new(false),

@@ -119,6 +119,12 @@ impl<'js> Call<'js> {
         })
     }
 
+    /// In a trap of a proxy, does what happens without the trap.
+    pub(super) fn reflect(&self, trap: &str) -> Result<Value<'js>> {
+        let default: Function = self.ctx.globals().get::<_, Object>("Reflect")?.get(trap)?;
+        default.call((self.arg(0), self.arg(1)))
+    }
+
     pub(super) fn proxy(&self, target: impl IntoJs<'js>, traps: Object<'js>) -> Result<Value<'js>> {
         self.ctx.globals().get::<_, Constructor>("Proxy")?.construct((target, traps))
     }

@@ -14,8 +14,8 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
 type Trap = for<'js> fn(&Call<'js>, &[String]) -> Result<Value<'js>>;
 
 const TRAPS: [(&str, Trap); 5] = [
-    ("get", |call, all| element(call, all).map_or_else(|| reflect(call, "get"), |json| frozen(call, json))),
-    ("has", |call, all| element(call, all).map_or_else(|| reflect(call, "has"), |_| call.give(true))),
+    ("get", |call, all| element(call, all).map_or_else(|| call.reflect("get"), |json| frozen(call, json))),
+    ("has", |call, all| element(call, all).map_or_else(|| call.reflect("has"), |_| call.give(true))),
     ("set", |call, _| Err(call.error("a SharedArray cannot be changed"))),
     ("ownKeys", |call, all| {
         call.give((0..all.len()).map(|at| at.to_string()).chain(["length".to_owned()]).collect::<Vec<_>>())
@@ -24,7 +24,7 @@ const TRAPS: [(&str, Trap); 5] = [
         Some(json) => {
             call.ctx.json_parse(format!(r#"{{"value":{json},"enumerable":true,"configurable":true}}"#))
         }
-        None => reflect(call, "getOwnPropertyDescriptor"),
+        None => call.reflect("getOwnPropertyDescriptor"),
     }),
 ];
 
@@ -60,10 +60,6 @@ fn create(call: &Call) -> Result<Arc<[String]>> {
 
 fn element<'a>(call: &Call, all: &'a [String]) -> Option<&'a String> {
     all.get(call.arg(1).as_string()?.to_string().ok()?.parse::<usize>().ok()?)
-}
-
-fn reflect<'js>(call: &Call<'js>, trap: &str) -> Result<Value<'js>> {
-    call.ctx.globals().get::<_, Object>("Reflect")?.get::<_, Function>(trap)?.call((call.arg(0), call.arg(1)))
 }
 
 /// A change to the copy would be lost, so it is an error, as in k6.

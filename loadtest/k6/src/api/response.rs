@@ -1,20 +1,49 @@
 //! The response that a script receives.
+//!
+//! Most scripts read only `status` and `body`, and building the other members takes a large part of a small iteration.
+//! So getters of the prototype build each of them at its first use. A proxy builds all when the script lists the members,
+//! as `JSON.stringify` does.
 
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, HeaderName};
-use rquickjs::object::Property;
-use rquickjs::{Null, Object, Persistent, Result, Value};
+use rquickjs::function::This;
+use rquickjs::object::{Accessor, Property};
+use rquickjs::{Function, Null, Object, Persistent, Result, Value};
 
 use super::call::{Call, bytes, given};
 use super::cookies;
-use crate::http::{BodyType, Reply, Request, Transfer};
+use crate::http::{BodyType, Reply, Transfer};
 use crate::metrics::ms;
 
 /// The hidden member with the result of `json()`. Scripts often call it once per check.
 const PARSED: &str = "__json";
+/// The hidden function that builds one of the [`MEMBERS`].
+const BUILD: &str = "__build";
 
-pub(crate) fn response<'js>(call: &Call<'js>, transfer: Transfer) -> Result<Value<'js>> {
-    let Transfer { params, first_url, sent, mut reply, .. } = transfer;
+type Member = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
+
+const MEMBERS: [(&str, Member); 11] = [
+    ("url", |call, of| call.give(&of.params.url)),
+    ("proto", |call, of| call.give(of.reply.proto)),
+    ("status_text", |call, of| {
+        call.give(StatusCode::from_u16(of.reply.status).map(|status| status.to_string()).unwrap_or_default())
+    }),
+    ("headers", |call, of| {
+        call.give(headers(call, &of.reply.headers, |values| call.give(values.join(", ")))?)
+    }),
+    ("cookies", |call, of| cookies::of_response(call, &of.reply.headers)),
+    ("timings", |call, of| call.give(timings(call, &of.reply)?)),
+    ("error", |call, of| call.give(of.reply.error.as_ref().map_or("", |error| &error.text))),
+    ("error_code", |call, of| call.give(of.reply.error_code())),
+    ("remote_ip", |call, of| {
+        call.give(of.reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())
+    }),
+    ("remote_port", |call, of| call.give(of.reply.remote.map_or(0, |remote| remote.port()))),
+    ("request", |call, of| call.give(request(call, of)?)),
+];
+
+pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<Value<'js>> {
+    let Transfer { params, reply, .. } = &mut transfer;
     reply
         .decompress()
         .map_err(|name| call.unsupported(format!("a response with `Content-Encoding: {name}`")))?;
@@ -27,28 +56,23 @@ pub(crate) fn response<'js>(call: &Call<'js>, transfer: Transfer) -> Result<Valu
         }
         call.vu.test.log("WARN", message);
     }
+    let body = std::mem::take(&mut reply.body);
     let body = match params.body_type {
         _ if reply.error.is_some() || matches!(reply.status, 204 | 304) => call.give(Null),
         BodyType::None => call.give(Null),
-        BodyType::Text => call.give(&*String::from_utf8_lossy(&reply.body)),
-        BodyType::Binary => call.give_buffer(&reply.body),
+        BodyType::Text => call.give(&*String::from_utf8_lossy(&body)),
+        BodyType::Binary => call.give_buffer(&body),
     };
-    let status_text = StatusCode::from_u16(reply.status).map(|status| status.to_string());
-    let response = Object::new_proto(call.ctx.clone(), Some(&prototype(call)?))?;
+    let (prototype, traps) = class(call)?;
+    let response = Object::new_proto(call.ctx.clone(), Some(&prototype))?;
     response.set("status", reply.status)?;
-    response.set("status_text", status_text.unwrap_or_default())?;
-    response.set("url", params.url)?;
-    response.set("proto", reply.proto)?;
-    response.set("headers", headers(call, &reply.headers, |values| call.give(values.join(", ")))?)?;
-    response.set("cookies", cookies::of_response(call, &reply.headers)?)?;
     response.set("body", body?)?;
-    response.set("timings", timings(call, &reply)?)?;
-    response.set("error", reply.error.as_ref().map_or("", |error| &error.text))?;
-    response.set("error_code", reply.error_code())?;
-    response.set("remote_ip", reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())?;
-    response.set("remote_port", reply.remote.map_or(0, |remote| remote.port()))?;
-    response.set("request", request(call, &params.method, &first_url, sent.first())?)?;
-    call.give(response)
+    let build = call.function(move |call| match MEMBERS.get(call.number(0)? as usize) {
+        Some((_, member)) => member(call, &transfer),
+        None => call.give(()),
+    });
+    response.prop(BUILD, Property::from(build?))?;
+    call.proxy(response, traps)
 }
 
 /// Hides user and password, also in a URL that is not valid.
@@ -60,15 +84,34 @@ pub(super) fn without_login(url: &str) -> String {
     }
 }
 
-fn prototype<'js>(call: &Call<'js>) -> Result<Object<'js>> {
-    if let Some(prototype) = call.vu.response_prototype.borrow().clone() {
-        return prototype.restore(&call.ctx);
+/// Returns the prototype and the traps that all responses of a VU share.
+fn class<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
+    if let Some([prototype, traps]) = call.vu.response_class.borrow().clone() {
+        return Ok((prototype.restore(&call.ctx)?, traps.restore(&call.ctx)?));
     }
     let prototype = call.object(&[("json", json)])?;
     call.add_unsupported(&prototype, &["html", "submitForm", "clickLink"])?;
     call.add_unsupported_members(&prototype, &["tls_version", "tls_cipher_suite", "ocsp"])?;
-    call.vu.response_prototype.replace(Some(Persistent::save(&call.ctx, prototype.clone())));
-    Ok(prototype)
+    for (at, (name, _)) in MEMBERS.into_iter().enumerate() {
+        let set = move |this: This<Object<'js>>, value: Value<'js>| {
+            this.0.prop(name, Property::from(value).writable().enumerable().configurable())
+        };
+        let get = move |this: This<Object<'js>>| -> Result<Value<'js>> {
+            let value: Value<'js> = this.0.get::<_, Function>(BUILD)?.call((at,))?;
+            set(this, value.clone()).map(|()| value)
+        };
+        prototype.prop(name, Accessor::new(get, set))?;
+    }
+    let traps = call.object(&[("ownKeys", own_keys)])?;
+    let saved = [&prototype, &traps].map(|object| Persistent::save(&call.ctx, object.clone()));
+    call.vu.response_class.replace(Some(saved));
+    Ok((prototype, traps))
+}
+
+fn own_keys<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let response: Object = call.arg(0).get()?;
+    MEMBERS.into_iter().try_for_each(|(name, _)| response.get::<_, Value>(name).map(drop))?;
+    call.reflect("ownKeys")
 }
 
 /// Parses the body, or the part of it that a [GJSON](https://github.com/tidwall/gjson) path selects.
@@ -103,10 +146,10 @@ fn timings<'js>(call: &Call<'js>, reply: &Reply) -> Result<Object<'js>> {
     Ok(timings)
 }
 
-fn request<'js>(call: &Call<'js>, method: &str, url: &str, sent: Option<&Request>) -> Result<Object<'js>> {
-    let request = Object::new(call.ctx.clone())?;
-    request.set("method", sent.map_or(method, |sent| sent.method.as_str()))?;
-    request.set("url", url)?;
+fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
+    let (request, sent) = (Object::new(call.ctx.clone())?, transfer.sent.first());
+    request.set("method", sent.map_or(transfer.params.method.as_str(), |sent| sent.method.as_str()))?;
+    request.set("url", &transfer.first_url)?;
     if let Some(sent) = sent {
         let list = |values: Vec<Text>| call.give(values.iter().map(|value| &**value).collect::<Vec<_>>());
         request.set("headers", headers(call, &sent.headers, list)?)?;

@@ -5,6 +5,7 @@
 //! to goose as custom requests.
 
 use std::collections::HashSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use goose::goose::GooseResponse;
 use goose::prelude::*;
 use parking_lot::Mutex;
 use reqwest::{Client, Method, RequestBuilder};
+use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot};
 use tower::util::MapResponseLayer;
 
@@ -129,17 +131,16 @@ fn attack(users: usize, report_files: &[String], transaction: Transaction) -> Re
     let unused = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
     // The other half of the processors is for the JavaScript.
     let threads = thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
-    tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?.block_on(
-        async {
-            let attack =
-                GooseAttack::initialize_with_config(config)?.set_client_builder_without_cookies(unused)?;
-            attack
-                .register_scenario(scenario!("script").register_transaction(transaction))
-                .execute()
-                .await
-                .map(drop)
-        },
-    )
+    let mut runtime = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    runtime.worker_threads(threads).enable_all().build()?.block_on(async {
+        let attack =
+            GooseAttack::initialize_with_config(config)?.set_client_builder_without_cookies(unused)?;
+        attack
+            .register_scenario(scenario!("script").register_transaction(transaction))
+            .execute()
+            .await
+            .map(drop)
+    })
 }
 
 /// Builds the client that all users share. It does nothing that the metrics would not show.
@@ -172,7 +173,7 @@ async fn serve(
                 if job.is_blocking && open.is_empty() && METHODS.contains(job.request.method()) {
                     send_alone(user, *job).await?;
                 } else {
-                    open.push(send_concurrently(user.client.clone(), *job));
+                    open.push(Box::pin(send_concurrently(user.client.clone(), *job)));
                 }
             }
             Some(sent) = open.next() => {
@@ -191,13 +192,17 @@ async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
         .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
         .build();
     let mut metric = None;
-    let send = async {
-        let GooseResponse { request, response, .. } =
-            user.request(request).await.map_err(NoResponse::other)?;
-        metric = Some(request);
-        Ok(response?)
+    let sent = {
+        // A future that is passed by value is copied into each caller, and these have kilobytes.
+        let send = pin!(async {
+            let GooseResponse { request, response, .. } =
+                user.request(request).await.map_err(NoResponse::other)?;
+            metric = Some(request);
+            Ok(response?)
+        });
+        let reply = pin!(Reply::receive(send, job.keeps_body));
+        job.caller.answer(job.not_before, reply, job.expected).await
     };
-    let sent = job.caller.answer(job.not_before, Reply::receive(send, job.keeps_body), job.expected).await;
     // goose takes only 2xx for a success, and the script may expect other statuses.
     if let (Some(sent), Some(mut metric), Some(_)) = (sent, metric, &job.name) {
         if sent.is_expected {
@@ -242,6 +247,8 @@ impl Caller {
         };
         let is_expected = expected.map_or(reply.status != 0, |expected| is_expected(&expected, reply.status));
         let sent = Sent { time: reply.connecting + reply.waiting, status: reply.status, is_expected };
+        // A woken VU may take the processor. Responses that have already arrived are read and timed before that.
+        tokio::task::yield_now().await;
         let _ = sender.send(reply);
         thread.unpark();
         Some(sent)

@@ -34,7 +34,7 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
     // How many iterations fit into a ramp depends on the machine.
     let verdicts: fn(&str) -> bool =
-        |fact| ["thresholds", "sold ", "checks fails"].iter().any(|word| fact.contains(word));
+        |fact| ["thresholds", "sold count", "checks fails"].iter().any(|word| fact.contains(word));
     for (name, flags, status, is_compared) in [
         ("last-ticket.js", "-e BUYERS=20", 0, all),
         (

@@ -12,6 +12,7 @@ export default function () {
   const jar = new http.CookieJar();
   show({
     basics: () => [200, 204, 404].map((status) => basics(http.get(`${BASE}/mirror?status=${status}`))),
+    copies: () => [basics({ ...mirror('a') }), basics(JSON.parse(JSON.stringify(mirror('b'))))],
     head: () => http.head(BASE).body,
     timeout: () => basics(http.get(`${BASE}/?ms=60000`, { timeout: '100ms' })),
     refused: () => basics(http.get(__ENV.CLOSED_URL)),
