@@ -29,6 +29,7 @@ use axum::{Json, Router};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
+use crate::breakpoints::{BREAKPOINTS, Breakpoints, Controlled, Orders};
 use crate::effect::{Effect, FaultSpec};
 use crate::extract::{ApiJson, ApiPath, parse_header};
 use crate::problem::Problem;
@@ -102,6 +103,7 @@ pub struct FaultsView {
 pub struct Faults {
     enabled: bool,
     points: Arc<Mutex<BTreeMap<&'static str, PointView>>>,
+    breakpoints: Breakpoints,
 }
 
 /// The header that injects a fault into one request: `Fault: billing.after-capture=drop-reply@50`.
@@ -115,6 +117,8 @@ pub const FAULT: &str = "fault";
 pub struct RequestFault {
     /// From the `Fault` header, if the process allows faults.
     pub spec: Option<FaultSpec>,
+    /// From the `Breakpoints` header, if the process allows faults.
+    pub controlled: Option<Controlled>,
     reply_dropped: Arc<AtomicBool>,
 }
 
@@ -135,8 +139,10 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestFault {
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
         let mut fault = parts.extensions.get::<Self>().cloned().unwrap_or_default();
         // If faults are disabled, the header is ignored, even if it is invalid.
-        if parts.extensions.get::<Faults>().is_some_and(Faults::enabled) {
+        if let Some(faults) = parts.extensions.get::<Faults>().filter(|faults| faults.enabled) {
             fault.spec = parse_header(&parts.headers, FAULT)?;
+            fault.controlled =
+                parse_header(&parts.headers, BREAKPOINTS)?.map(|name| faults.breakpoints.find(name));
         }
         Ok(fault)
     }
@@ -156,7 +162,11 @@ impl Faults {
     /// The points of a process, none of them armed. `/v1/faults` lists them and refuses other names.
     pub fn new(enabled: bool, points: &[&'static str]) -> Self {
         let view = |&point| (point, PointView { point, rule: None, hits: 0, fired: 0 });
-        Self { enabled, points: Arc::new(Mutex::new(points.iter().map(view).collect())) }
+        Self {
+            enabled,
+            points: Arc::new(Mutex::new(points.iter().map(view).collect())),
+            breakpoints: Breakpoints::default(),
+        }
     }
 
     /// No points.
@@ -240,11 +250,12 @@ impl Faults {
         self.points.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `/v1/faults` and `/v1/faults/{point}`.
+    /// `/v1/faults`, `/v1/faults/{point}` and `/v1/breakpoints/{name}`.
     pub(crate) fn routes(&self) -> Router {
         Router::new()
             .route("/v1/faults", get(list))
             .route("/v1/faults/{*point}", put(arm).delete(disarm))
+            .route("/v1/breakpoints/{name}", put(order))
             .with_state(self.clone())
     }
 }
@@ -264,6 +275,9 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
 
     /// Injects the fault, if there is one, and returns its effect. An error is the response to send.
     pub async fn hit(self) -> Result<Option<Effect>, Problem> {
+        if self.request.controlled.as_ref().is_some_and(|request| request.drops_reply_at(self.point)) {
+            self.request.drop_reply();
+        }
         let Some(effect) = self.faults.decide(self.point, self.request.spec.as_ref(), self.scope) else {
             return Ok(None);
         };
@@ -338,6 +352,14 @@ async fn disarm(
 ) -> Result<StatusCode, Problem> {
     faults.set(&point, None)?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn order(
+    State(faults): State<Faults>,
+    ApiPath(name): ApiPath<String>,
+    ApiJson(orders): ApiJson<Orders>,
+) -> Result<Json<Option<serde_json::Value>>, Problem> {
+    if faults.enabled { faults.breakpoints.order(name, orders).map(Json) } else { Err(disabled()) }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@
 //! | [`peer`] | calls another service; the outcome is done, not done or **unknown** |
 //! | [`Outgoing`] | one request to one instance, over the network or inside this process |
 //! | [`Attempts`] | how often, and after which pauses, something is tried again |
-//! | [`faults`] | fault injection at named points |
+//! | [`faults`], [`breakpoints`] | fault injection at named points; a request that runs step by step |
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
 //! | [`server`] | binds, serves, drains; [`Seats`] decides which connection is closed when a port is full |
 //! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
@@ -36,6 +36,7 @@
 pub mod args;
 mod attempts;
 pub mod bearer;
+pub mod breakpoints;
 mod client;
 mod effect;
 pub mod extract;

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use service_db::Tx;
 use service_kit::Problem;
 use service_kit::faults::Hit;
-use ticketing_types::Strategy;
+use ticketing_types::stepping::Step;
+use ticketing_types::{CallContext, Strategy};
 use tokio::runtime::Handle;
 
 use crate::GuardError;
@@ -78,6 +79,15 @@ impl Entry {
         point.on_pause(|| paused = turn.map(Turn::pause)).hit().await?;
         drop(paused);
         Ok(())
+    }
+
+    /// Waits behind a step of the section, if the presenter runs this request step by step.
+    pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
+        if let Some(request) = &context.fault.controlled {
+            let turn = self.turn.as_ref();
+            // Boxed, so that the future of an ordinary request does not grow.
+            Box::pin(request.wait_at(step.breakpoint(), step, || turn.map(Turn::pause))).await;
+        }
     }
 
     /// Takes the newest fencing token of the database. Returns whether that will refuse this holder's write. The next lock of

@@ -8,7 +8,7 @@
 //! holder is refused. So a paused holder either has written before that read, and the new holder sees it, or never writes.
 //! Decision 0024 has the alternatives.
 
-use service_db::{ConditionalWrite, Db, NewRow, with_writer};
+use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
 
 use crate::{Entry, WriteRule};
 
@@ -67,4 +67,11 @@ pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRo
         .then_insert([row])
         .commit(db)
         .await
+}
+
+/// Returns the token and the owner of `name` without changing them: 0 and `None` if it has no row yet.
+pub async fn show(db: &Db, name: &str) -> sqlx::Result<(i64, Option<String>)> {
+    const SQL: &str = "select token, owner from fence where name = $1";
+    with_reader!(db, c => sqlx::query_as(SQL).bind(name).fetch_optional(c).await)
+        .map(Option::unwrap_or_default)
 }

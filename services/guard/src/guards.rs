@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use futures::future::BoxFuture;
 use lock_client::ClientConfig;
-use service_db::Db;
+use service_db::{Db, Engine};
 use service_kit::Metrics;
 use service_kit::args::defaults;
 use ticketing_types::{ChargeStrategy, Strategy};
@@ -149,6 +149,22 @@ impl Guards {
                 ChargeStrategy::Unique
             }
             requested => requested,
+        }
+    }
+
+    /// Whether this instance has the server or the database that a strategy needs.
+    pub fn offers(&self, strategy: Strategy) -> bool {
+        match strategy {
+            Strategy::None | Strategy::Process | Strategy::Atomic | Strategy::Optimistic => true,
+            Strategy::Raft | Strategy::RaftUnfenced | Strategy::RaftEarly | Strategy::RaftGlobal => {
+                self.raft.is_some()
+            }
+            Strategy::Redis => self.redis.is_some(),
+            Strategy::Etcd => self.etcd.is_some(),
+            Strategy::Consul => self.consul.is_some(),
+            Strategy::Row | Strategy::Advisory => {
+                matches!(self.db.as_ref().map(Db::engine), Some(Engine::Postgres))
+            }
         }
     }
 

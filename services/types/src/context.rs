@@ -81,6 +81,7 @@ impl From<&CallContext> for HeaderMap {
             (header::CHARGE_STRATEGY, charge_strategy.map(|strategy| strategy.to_string())),
             (header::PAYMENT_KEY, payment_key.map(|key| key.to_string())),
             (header::FAULT, fault.spec.as_ref().map(ToString::to_string)),
+            (header::BREAKPOINTS, fault.controlled.as_ref().map(|request| request.name.clone())),
             (header::TRACEPARENT, traceparent.clone()),
         ];
         let header = |(name, text): (_, Option<String>)| {

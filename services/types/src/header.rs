@@ -1,5 +1,6 @@
 //! The headers that one service passes on to the next, in lower case as in HTTP/2.
 
+pub use service_kit::breakpoints::BREAKPOINTS;
 pub use service_kit::faults::FAULT;
 pub use service_kit::service::TRACEPARENT;
 

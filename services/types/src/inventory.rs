@@ -75,6 +75,12 @@ pub struct EventList {
     pub events: Vec<EventView>,
 }
 
+/// `GET /v1/strategies`: those for which the shop has the server or the database.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct StrategyList {
+    pub strategies: Vec<Strategy>,
+}
+
 /// `PUT /v1/holds/{id}`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PlaceHold {

@@ -29,6 +29,7 @@ pub mod id;
 pub mod idempotency;
 pub mod inventory;
 pub mod money;
+pub mod stepping;
 pub mod strategy;
 
 pub use bounded::{Capacity, HoldTtlMs, MaxPerBuyer, Quantity};

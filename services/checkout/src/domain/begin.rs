@@ -2,14 +2,17 @@
 //!
 //! A buyer clicks twice, and two requests with the same key arrive at two instances. Both read "no purchase has this key",
 //! both save a purchase, and the buyer pays twice. The section is the same under every charge strategy. What differs is the
-//! lock around it, and what the write checks: `services/guard/src/fence.rs` has the SQL.
+//! lock around it, and what the write checks: `services/guard/src/fence.rs` has the SQL. The breakpoints do nothing unless
+//! the page runs this request step by step.
 
 use guard::fence;
 use ticketing_types::CallContext;
+use ticketing_types::stepping::Step;
 
 use super::Checkout;
 use super::error::CheckoutError;
 use super::purchase::Purchase;
+use super::stepping::step_of_write;
 
 /// The fault point between the read and the write.
 pub const CRITICAL_SECTION: &str = "checkout.critical-section";
@@ -25,9 +28,11 @@ impl Checkout {
 
         // 1. Lock the buyer's key. The lock ends with this function, before any other service is called.
         let mut entry = self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait).await?;
+        entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
 
         // 2. Read which purchase has this key.
         let earlier = fence::read(&self.store.db, &order.fence_name(), &mut entry).await?;
+        entry.breakpoint(context, Step::ReadKey { is_used: earlier.is_some() }).await;
 
         // 3. Decide. Without a lock, another request can make the same decision at the same moment.
         if earlier.is_some() {
@@ -37,6 +42,8 @@ impl Checkout {
         entry.between_read_and_write(fault).await.map_err(CheckoutError::Injected)?;
 
         // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
-        Ok(self.store.insert_under(entry.rule, purchase).await?)
+        let is_saved = self.store.insert_under(entry.rule, purchase).await?;
+        entry.breakpoint(context, step_of_write(entry.rule, is_saved)).await;
+        Ok(is_saved)
     }
 }

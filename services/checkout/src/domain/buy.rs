@@ -53,8 +53,9 @@ impl Checkout {
                 "too many purchases are in progress",
             )));
         }
-        let (id, deadline) = (purchase.id.clone(), Instant::now() + self.settings.budget);
-        let this = self.clone();
+        let (id, mut this) = (purchase.id.clone(), self.clone());
+        let _claim = context.fault.controlled.is_some().then(|| this.allow_steps(&id));
+        let deadline = Instant::now() + this.settings.budget;
         let bought =
             self.tasks.finish(async move { this.begin_and_drive(purchase, context, deadline).await });
         match timeout_at(deadline.into(), bought).await {

@@ -18,6 +18,7 @@ use tracing::Instrument as _;
 use super::Checkout;
 use super::purchase::{Purchase, now};
 use super::saga::{Outcome, State};
+use super::stepping::breakpoint_before_charge;
 
 /// Behind each step of a purchase: the step is done, and not saved.
 pub const AFTER_HOLD: &str = "checkout.after-hold";
@@ -87,6 +88,9 @@ impl Checkout {
     /// Executes the next step, and passes the fault point behind it.
     async fn execute_step(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
         let state = purchase.saga.state();
+        if state == State::Authorizing {
+            breakpoint_before_charge(context).await;
+        }
         let span = tracing::info_span!(
             "step",
             step = ?state,

@@ -8,6 +8,7 @@
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
+//! | `stepping` | a purchase that the presenter runs step by step |
 //! | [`sold_out`] | remembers events that are sold out |
 //! | [`error`] | why a request failed |
 
@@ -18,6 +19,7 @@ pub mod error;
 pub mod purchase;
 pub mod saga;
 pub mod sold_out;
+mod stepping;
 pub mod steps;
 
 use std::sync::Arc;

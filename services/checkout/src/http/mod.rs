@@ -5,6 +5,7 @@ pub(crate) mod answer;
 mod documented;
 mod order;
 mod purchases;
+mod section;
 
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -27,4 +28,5 @@ pub(crate) fn routes() -> OpenApiRouter<Checkout> {
         .routes(routes!(purchases::get))
         .routes(routes!(purchases::cancel))
         .routes(routes!(purchases::records))
+        .routes(routes!(section::row))
 }

@@ -84,6 +84,14 @@ impl Store {
         )
     }
 
+    /// Notes that this process still drives the purchase, so that [`Store::renew`] continues to renew its claim.
+    pub(crate) async fn touch(&self, id: &PurchaseId) -> sqlx::Result<()> {
+        const SQL: &str = "update purchase set updated_at = $3 where purchase_id = $1 and claimed_by = $2";
+        with_writer!(self.db, c => {
+            sqlx::query(SQL).bind(id).bind(&self.driving.claimed_by).bind(now()).execute(c).await.map(|_| ())
+        })
+    }
+
     /// Ends the claim of an unfinished purchase, and saves how far it has come. Each time, the pause before the next claim
     /// doubles, so that purchases which cannot progress do not delay others. Retries while the database is down. The claim ends
     /// after `silence_max` at the latest.

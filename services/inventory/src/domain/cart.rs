@@ -1,6 +1,7 @@
 //! Compares a cart with the stock, and adds up its price. Pure.
 
 use ticketing_types::inventory::ShortLine;
+use ticketing_types::stepping::Step;
 use ticketing_types::{EventId, Money};
 
 use super::error::InventoryError;
@@ -21,6 +22,13 @@ pub(crate) struct Stock {
     pub(crate) may_return: bool,
     /// Whether the id of the hold is in use.
     pub(crate) hold_exists: bool,
+}
+
+impl Stock {
+    /// Describes this read for a breakpoint.
+    pub(crate) fn step(&self) -> Step {
+        Step::ReadStock { available: self.available, version: self.version }
+    }
 }
 
 /// An event of a cart: what the buyer wants, and what the section has read.

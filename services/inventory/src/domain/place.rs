@@ -2,7 +2,7 @@
 //!
 //! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and both get a ticket. The
 //! section is the same under every strategy. What differs is the lock around it, and what the write checks:
-//! `store/section.rs` has the SQL.
+//! `store/section.rs` has the SQL. The breakpoints do nothing unless the page runs this request step by step.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,6 +10,7 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use guard::{Attempts, Entry, WriteRule};
 use ticketing_types::inventory::HoldView;
+use ticketing_types::stepping::Step;
 use ticketing_types::{EventId, SectionTimings};
 use tracing::{Instrument as _, debug_span};
 
@@ -37,21 +38,26 @@ impl Inventory {
     }
 
     async fn section(&self, mut entry: Entry, request: &HoldRequest, deadline: Instant) -> Placed {
+        let context = &request.context;
+        entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
         loop {
             // 2. Read the stock. `row` and `advisory` do so in the transaction that has their lock.
             let mut tx = entry.transaction().await?;
             let Some(cart) = self.read(request, tx.as_mut()).await? else { return Ok(None) };
             let (read_at, event_id) = (Utc::now(), cart[0].id);
+            entry.breakpoint(context, cart[0].stock.step()).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.
             let price = cart::price_if_available(&cart)?;
-            let fault = self.faults.at(CRITICAL_SECTION, &request.context).scope(event_id.as_str());
+            let fault = self.faults.at(CRITICAL_SECTION, context).scope(event_id.as_str());
             entry.between_read_and_write(fault).await?;
 
             // 4. Write. Only the write can notice that the stock has changed since the read.
             let hold = request.hold(price, self.settings.hold_ttl);
-            match self.store.write_hold(entry.rule, request, &hold, &cart, tx).await? {
+            let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
+            entry.breakpoint(context, write.step()).await;
+            match write {
                 HoldWrite::Written => return Ok(Some(with_timings(hold, &entry, &cart, read_at))),
                 HoldWrite::HoldExists => return Ok(None),
                 // This process was paused, and the next holder of the lock has written.

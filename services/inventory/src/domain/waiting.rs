@@ -20,6 +20,11 @@ use super::request::HoldRequest;
 /// With so many events, those without a waiter are forgotten.
 const EVENTS_MAX: usize = 10_000;
 
+/// Returns the name of an event's lock.
+pub(crate) fn lock_name(id: &EventId) -> String {
+    format!("event/{id}")
+}
+
 impl Inventory {
     /// Waits for the locks of the cart's events. `None` if the hold's id is in use.
     pub(super) async fn lock(
@@ -27,8 +32,7 @@ impl Inventory {
         request: &HoldRequest,
         deadline: Instant,
     ) -> Result<Option<Entry>, InventoryError> {
-        let names: Vec<_> =
-            request.body.items.by_event().into_keys().map(|id| format!("event/{id}")).collect();
+        let names: Vec<_> = request.body.items.by_event().into_keys().map(lock_name).collect();
         let enter = || {
             self.guards.enter(request.strategy, &names, deadline.saturating_duration_since(Instant::now()))
         };

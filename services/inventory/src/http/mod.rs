@@ -5,6 +5,7 @@ mod documented;
 mod error;
 mod events;
 mod holds;
+mod section;
 
 use ticketing_types::Strategy;
 use utoipa::OpenApi;
@@ -38,4 +39,6 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(holds::confirm))
         .routes(routes!(holds::cancel))
         .routes(routes!(events::records))
+        .routes(routes!(section::row))
+        .routes(routes!(section::strategies))
 }

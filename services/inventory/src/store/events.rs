@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_writer};
 use ticketing_types::EventId;
 use ticketing_types::inventory::{CreateEvent, EventView, HoldRecord, InventoryRecords};
+use ticketing_types::stepping::Row;
 
 use super::Store;
 
@@ -54,6 +55,14 @@ impl Store {
             .map(|done| done.rows_affected())
         )?;
         Ok(inserted == 1)
+    }
+
+    /// Returns the columns that the critical section writes.
+    pub(crate) async fn row(&self, id: &EventId) -> sqlx::Result<Option<Row>> {
+        const SQL: &str = "select available, version, fencing_token from event where event_id = $1";
+        let row: Option<(i64, i64, i64)> =
+            with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)?;
+        Ok(row.map(|(available, version, token)| Row::Event { available, version, token }))
     }
 
     pub(crate) async fn event(&self, id: &EventId) -> sqlx::Result<Option<EventView>> {

@@ -10,6 +10,7 @@ use futures::TryFutureExt as _;
 use guard::WriteRule;
 use service_db::{ConditionalWrite, Ended, NewRow, Tx, in_time, with_reader, with_tx, with_writer};
 use ticketing_types::inventory::HoldView;
+use ticketing_types::stepping::Step;
 use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
 
 use super::{Store, now};
@@ -66,6 +67,17 @@ pub(crate) enum HoldWrite {
     Stale(EventId),
     /// Another request has changed the event since the read. Read again.
     Lost,
+}
+
+impl HoldWrite {
+    /// Describes this write for a breakpoint.
+    pub(crate) fn step(&self) -> Step {
+        match self {
+            Self::Written => Step::Written,
+            Self::Stale(_) => Step::RefusedToken,
+            Self::HoldExists | Self::Lost => Step::RefusedChange,
+        }
+    }
 }
 
 impl Store {

@@ -1,0 +1,46 @@
+//! A purchase that the presenter runs step by step.
+//!
+//! It runs the same code as any other purchase, but waits at breakpoints for minutes. With the usual limits, its hold would
+//! expire, its call to inventory would be repeated, and the recovery worker would finish it.
+
+use std::time::Duration;
+
+use guard::WriteRule;
+use service_kit::repeat;
+use ticketing_types::stepping::{Step, TIME_MAX};
+use ticketing_types::{CallContext, HoldTtlMs, PurchaseId};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Checkout, Settings};
+
+/// Shorter than any `Driving::silence_max`.
+const TOUCH_EVERY: Duration = Duration::from_secs(5);
+
+impl Checkout {
+    /// Gives this clone the limits for a request with breakpoints. The purchase stays claimed until the result is dropped.
+    pub(super) fn allow_steps(&mut self, id: &PurchaseId) -> AbortOnDropHandle<()> {
+        let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
+        self.settings = Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..self.settings };
+        let (store, id) = (self.store.clone(), id.clone());
+        AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, self.shutdown.clone(), move || {
+            let (store, id) = (store.clone(), id.clone());
+            async move { store.touch(&id).await }
+        })))
+    }
+}
+
+/// Waits before the card is charged, if the request has breakpoints.
+pub(super) async fn breakpoint_before_charge(context: &CallContext) {
+    if let Some(request) = &context.fault.controlled {
+        Box::pin(request.wait_at(Step::Unlocked.breakpoint(), Step::Unlocked, || ())).await;
+    }
+}
+
+/// Describes the write of the critical section for a breakpoint.
+pub(super) fn step_of_write(rule: WriteRule, is_saved: bool) -> Step {
+    match rule {
+        _ if is_saved => Step::Written,
+        WriteRule::Fenced(_) => Step::RefusedToken,
+        _ => Step::RefusedChange,
+    }
+}

@@ -1,0 +1,35 @@
+//! What the page shows of the critical section: the row that it writes.
+
+use axum::Json;
+use axum::extract::State;
+use guard::fence;
+use service_kit::{ApiJson, Problem};
+use ticketing_types::IdempotencyKey;
+use ticketing_types::checkout::BuyTickets;
+use ticketing_types::id::shorten_uuids;
+use ticketing_types::stepping::{GuardedRow, Row};
+
+use crate::domain::Checkout;
+use crate::domain::error::CheckoutError;
+use crate::domain::purchase::Order;
+
+/// Show the row that a purchase with this body and key reads and writes. Changes nothing.
+#[utoipa::path(
+    post, path = "/v1/fence/lookup", tag = "audit", request_body = BuyTickets,
+    params(("Idempotency-Key" = String, Header, description = "The key of the purchase")),
+    responses(
+        (status = 200, body = GuardedRow, description = "The row and the name of its lock"),
+        (status = 400, description = "`invalid-request`, `idempotency-key-missing`, `idempotency-key-invalid`"),
+    )
+)]
+pub(super) async fn row(
+    State(checkout): State<Checkout>,
+    key: IdempotencyKey,
+    ApiJson(request): ApiJson<BuyTickets>,
+) -> Result<Json<GuardedRow>, Problem> {
+    let order = Order::new(request, &key);
+    let (token, owner) =
+        fence::show(&checkout.store.db, &order.fence_name()).await.map_err(CheckoutError::from)?;
+    let row = Row::Fence { owner: owner.as_deref().map(shorten_uuids), token };
+    Ok(Json(GuardedRow { lock: order.lock_name(), row }))
+}

@@ -1,0 +1,38 @@
+//! What the page shows of the critical section: the strategies that can guard it, and the row that it writes.
+
+use axum::Json;
+use axum::extract::State;
+use service_kit::{ApiPath, Problem};
+use ticketing_types::inventory::StrategyList;
+use ticketing_types::stepping::GuardedRow;
+use ticketing_types::{EventId, Strategy};
+
+use super::AppState;
+use crate::domain::error::InventoryError;
+use crate::domain::waiting::lock_name;
+
+/// List the strategies for which this instance has the server or the database.
+#[utoipa::path(
+    get, path = "/v1/strategies", tag = "inventory",
+    responses((status = 200, body = StrategyList, description = "The strategies"))
+)]
+pub(super) async fn strategies(State(state): State<AppState>) -> Json<StrategyList> {
+    let offered = Strategy::ALL.iter().copied().filter(|&strategy| state.inventory.guards.offers(strategy));
+    Json(StrategyList { strategies: offered.collect() })
+}
+
+/// Show the row of an event as it is stored.
+#[utoipa::path(
+    get, path = "/v1/events/{id}/row", tag = "audit", params(("id" = EventId, Path)),
+    responses(
+        (status = 200, body = GuardedRow, description = "The row and the name of its lock"),
+        (status = 404, description = "`event-not-found`"),
+    )
+)]
+pub(super) async fn row(
+    State(state): State<AppState>,
+    ApiPath(id): ApiPath<EventId>,
+) -> Result<Json<GuardedRow>, Problem> {
+    let row = state.inventory.store.row(&id).await.map_err(InventoryError::from)?;
+    Ok(Json(GuardedRow { lock: lock_name(&id), row: row.ok_or(InventoryError::EventNotFound(id))? }))
+}

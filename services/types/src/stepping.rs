@@ -1,0 +1,67 @@
+//! A purchase that runs step by step: what it reports at its [breakpoints](service_kit::breakpoints), and the row that two
+//! such purchases compete for.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// How long a purchase may run step by step.
+pub const TIME_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// The breakpoints in their order. Each is named after the step before it. The first three are inside a critical section.
+pub const BREAKPOINTS: [&str; 4] = ["lock", "read", "write", "unlock"];
+
+/// The step that a request has just finished, and what it has seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "step", rename_all = "snake_case")]
+pub enum Step {
+    /// It has entered the critical section. There is no token without a lock.
+    Locked { token: Option<u64> },
+    /// Inventory has read the event.
+    ReadStock { available: i64, version: i64 },
+    /// Checkout has read whether a purchase has the buyer's key.
+    ReadKey { is_used: bool },
+    /// The database has accepted the write.
+    Written,
+    /// The database has refused the write, because the row has a newer fencing token.
+    RefusedToken,
+    /// The database has refused the write, because the row has changed in another way.
+    RefusedChange,
+    /// It has left the critical section and holds its seats. The card is charged next.
+    Unlocked,
+}
+
+impl Step {
+    /// Returns the position of this step's breakpoint in [`BREAKPOINTS`].
+    pub fn position(self) -> usize {
+        match self {
+            Self::Locked { .. } => 0,
+            Self::ReadStock { .. } | Self::ReadKey { .. } => 1,
+            Self::Written | Self::RefusedToken | Self::RefusedChange => 2,
+            Self::Unlocked => 3,
+        }
+    }
+
+    /// Returns the breakpoint behind this step.
+    pub fn breakpoint(self) -> &'static str {
+        BREAKPOINTS[self.position()]
+    }
+}
+
+/// The row that a critical section reads and writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "table", rename_all = "snake_case")]
+pub enum Row {
+    /// Inventory's row of an event.
+    Event { available: i64, version: i64, token: i64 },
+    /// Checkout's row of a buyer's key. The owner is the end of a purchase's id.
+    Fence { owner: Option<String>, token: i64 },
+}
+
+/// A row, and the name of the lock that guards it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GuardedRow {
+    pub lock: String,
+    pub row: Row,
+}
