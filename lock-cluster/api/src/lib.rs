@@ -47,6 +47,7 @@
 
 mod admin;
 pub mod frame;
+mod log;
 mod problem;
 mod session;
 mod write_deadline;
@@ -57,6 +58,7 @@ pub use admin::{
     AddMember, Backup, Break, Broken, ClusterStatus, Holder, Lock, LockList, MemberStatus, Replication,
     Restored, Role, Waiter,
 };
+pub use log::{ActionKind, LogTail, LoggedAction, LoggedEntry};
 pub use problem::{Leader, Problem, Reason};
 pub use session::{
     Acquire, Answer, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Request, Response,

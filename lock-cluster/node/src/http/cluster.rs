@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use lock_api::{AddMember, Backup, ClusterStatus, Restored};
+use lock_api::{AddMember, Backup, ClusterStatus, LogTail, Restored};
 use serde::{Deserialize, Serialize};
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use utoipa::{IntoParams, ToSchema};
@@ -27,6 +27,31 @@ pub(crate) struct NodeStatus {
 #[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
 pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
     Json(NodeStatus { status: api.service.status(), hosted_by: api.host.as_deref().map(str::to_owned) })
+}
+
+/// Which entries to show beside the last ones.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct LogQuery {
+    /// Also shows up to 8 entries from this index on, unless a snapshot has replaced them.
+    from: Option<u64>,
+}
+
+/// Show the end of the log
+///
+/// This node's own log: the last 16 applied entries that have an action, and up to 8 entries that are not applied yet.
+#[utoipa::path(
+    get, path = "/v1/cluster/log", tag = "cluster", params(LogQuery),
+    responses(
+        (status = 200, body = LogTail), (status = 400, description = "invalid-request"),
+        (status = 503, description = "shutting-down"),
+    )
+)]
+pub(crate) async fn log(
+    State(api): State<Api>,
+    ApiQuery(LogQuery { from }): ApiQuery<LogQuery>,
+) -> Result<Json<LogTail>, ApiError> {
+    Ok(Json(api.service.log_tail(from)?))
 }
 
 /// Add a member

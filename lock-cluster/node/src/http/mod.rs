@@ -13,7 +13,7 @@
 //! | `GET /v1/pipe`, upgraded | the five calls above in binary, many at once: see [`lock_api`] |
 //! | `GET /v1/locks`, `GET /v1/locks/{name}` | 200, linearizable |
 //! | `POST /v1/locks/{name}/break` | 200 (administrators) |
-//! | `GET /v1/cluster` | 200, from any node |
+//! | `GET /v1/cluster`, `GET /v1/cluster/log` | 200, from any node |
 //! | `POST /v1/cluster/members`, `POST /v1/cluster/members/{id}/promote`, `DELETE /v1/cluster/members/{id}` | 200 (administrators) |
 //! | `GET /v1/cluster/backup`, `POST /v1/cluster/restore` | 200 (administrators) |
 //!
@@ -126,6 +126,7 @@ fn routes(api: Api) -> Router {
         .route("/v1/locks/", get(locks::empty_name).post(locks::empty_name))
         .route("/v1/locks/{*name}", get(locks::show).post(locks::break_lock))
         .route("/v1/cluster", get(cluster::status))
+        .route("/v1/cluster/log", get(cluster::log))
         .route("/v1/cluster/members", post(cluster::add_member))
         .route("/v1/cluster/members/{id}", delete(cluster::remove_member))
         .route("/v1/cluster/members/{id}/promote", post(cluster::promote_member))
@@ -147,7 +148,7 @@ fn routes(api: Api) -> Router {
     paths(
         sessions::open, sessions::keep_alive, sessions::close, sessions::acquire, sessions::release, pipe::open,
         locks::list, locks::show, locks::break_lock,
-        cluster::status, cluster::add_member, cluster::promote_member, cluster::remove_member,
+        cluster::status, cluster::log, cluster::add_member, cluster::promote_member, cluster::remove_member,
         cluster::backup, cluster::restore,
     ),
     modifiers(&AdminToken)

@@ -39,7 +39,7 @@ pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteRe
 pub struct Consensus<R: ServiceRt> {
     pub(super) id: u64,
     pub(super) raft: Raft<Cfg<R>, StateMachine<R>>,
-    log: LogStore<R>,
+    pub(super) log: LogStore<R>,
     /// Held during a change of members, see `membership.rs`.
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
     /// The newest membership without this node that another member has reported, see `members.rs`.

@@ -12,7 +12,7 @@
 //! | settings | `settings` |
 //!
 //! `consensus` is the handle that the service uses. `membership` changes the members, `members` and `identity` make sure
-//! that a member keeps its disk and its cluster, and `status` reports.
+//! that a member keeps its disk and its cluster, and `status` and `tail` report.
 
 mod commit_hold;
 mod consensus;
@@ -30,6 +30,7 @@ mod settings;
 pub mod snapshot;
 mod state_machine;
 mod status;
+mod tail;
 pub mod types;
 
 pub use commit_hold::{COMMIT_HELD, CommitHold};

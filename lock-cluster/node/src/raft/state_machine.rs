@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
+use lock_api::ActionKind;
 use lock_core::{LockState, Reply};
 use openraft::OptionalSend;
 use openraft::impls::EntryPayload;
@@ -47,8 +48,8 @@ impl<R: ServiceRt> StateMachine<R> {
 impl<R: ServiceRt> StateMachine<R> {
     /// A state that breaks its own rules panics. That would end one task of the library, and leave a node that looks alive and
     /// applies nothing. An error stops the node.
-    fn apply_batch(&self, index: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
-        let apply = AssertUnwindSafe(|| self.replica.apply(index, content));
+    fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
+        let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
         catch_unwind(apply).map_err(|panic| {
             let what = panic.downcast_ref::<String>().map(String::as_str);
             let what = what.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
@@ -76,12 +77,16 @@ impl<R: ServiceRt> RaftStateMachine<Cfg<R>> for StateMachine<R> {
                 self.replica.end_waits_before(leader_id.term);
             }
             let replies = match entry.payload {
-                EntryPayload::Normal(batch) => self.apply_batch(index, batch.decode()?)?,
+                EntryPayload::Normal(batch) => self.apply_batch(index, leader_id.term, batch.decode()?)?,
                 EntryPayload::Membership(membership) => {
                     self.membership = Membership::new(Some(entry.log_id), membership);
+                    self.replica.note(index, leader_id.term, ActionKind::Members);
                     Vec::new()
                 }
-                EntryPayload::Blank => Vec::new(),
+                EntryPayload::Blank => {
+                    self.replica.note(index, leader_id.term, ActionKind::NewLeader);
+                    Vec::new()
+                }
             };
             self.last = Some(entry.log_id);
             // The first entry of a term, of any kind, starts the clock of its leader.

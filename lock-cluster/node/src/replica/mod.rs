@@ -7,11 +7,13 @@
 //! panics as well: such a node must not answer any more.
 
 mod clock;
+mod recent;
 mod waiters;
 
 use std::mem;
 use std::sync::{Mutex, MutexGuard};
 
+use lock_api::{ActionKind, LoggedEntry};
 use lock_core::{
     AcquireAnswer, AcquireId, ClusterTime, Command, Delivery, Event, LockState, Reply, SessionId,
 };
@@ -19,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 pub use clock::ClusterClock;
+use recent::Recent;
+pub(crate) use recent::Summary;
 use waiters::Waiters;
 
 /// The content of one log entry.
@@ -50,6 +54,7 @@ pub trait Observer: Send + Sync + 'static {
 struct Inner {
     state: LockState,
     waiters: Waiters,
+    recent: Recent,
 }
 
 impl Replica {
@@ -59,17 +64,29 @@ impl Replica {
     }
 
     /// Applies the commands of one entry in order, and wakes the requests that waited for their effects.
-    pub(crate) fn apply(&self, index: u64, BatchContent { at, commands }: BatchContent) -> Vec<Reply> {
+    pub(crate) fn apply(
+        &self,
+        index: u64,
+        term: u64,
+        BatchContent { at, commands }: BatchContent,
+    ) -> Vec<Reply> {
         let mut replies = Vec::with_capacity(commands.len());
         let mut events = Vec::new();
         let mut wakeups = Vec::new();
         {
             let mut inner = self.lock();
+            let mut summary = Summary::default();
             for command in commands {
+                let acquired = match &command {
+                    Command::Acquire { names, .. } => Some(names.clone()),
+                    _ => None,
+                };
                 let applied = inner.state.apply(at, command);
+                summary.add_applied(acquired.as_ref(), &applied);
                 events.extend(applied.events);
                 replies.push(applied.reply);
             }
+            inner.recent.add(index, term, summary);
             for event in &events {
                 inner.waiters.take_for(event, &mut wakeups);
             }
@@ -82,6 +99,16 @@ impl Replica {
             let _ = waiter.send(answer);
         }
         replies
+    }
+
+    /// Remembers an applied entry that has no commands.
+    pub(crate) fn note(&self, index: u64, term: u64, kind: ActionKind) {
+        self.lock().recent.add(index, term, Summary::of(kind));
+    }
+
+    /// Returns the last applied entries that have actions.
+    pub(crate) fn recent(&self) -> Vec<LoggedEntry> {
+        self.lock().recent.entries()
     }
 
     /// Replaces the state by that of a snapshot, and returns the old one. Only followers receive snapshots, so all waits

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lock_api::{ClusterStatus, Problem, Reason};
+use lock_api::{ClusterStatus, LogTail, Problem, Reason};
 use lock_core::limits::CLIENT_TOKEN_FLOOR_MAX;
 use lock_core::{Command, FencingToken, LockState, Reply};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,13 @@ impl<R: ServiceRt> LockService<R> {
     /// This node's view of the cluster, at once and without asking the others.
     pub fn status(&self) -> ClusterStatus {
         self.inner.consensus.status(&self.inner.replica, self.inner.queue.len())
+    }
+
+    /// The end of this node's log, and some entries from the index `from` on.
+    pub(crate) fn log_tail(&self, from: Option<u64>) -> Result<LogTail, Problem> {
+        // A log that cannot be read was closed, or has failed, which stops the node.
+        let tail = self.inner.consensus.tail(&self.inner.replica, from);
+        tail.map_err(|error| Problem::new(Reason::ShuttingDown, format!("the log cannot be read: {error}")))
     }
 
     /// Whether a leader is known that reaches a majority.

@@ -83,7 +83,7 @@ impl<R: ServiceRt> LogStore<R> {
         })
     }
 
-    fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    pub(super) fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         self.with(|device| device.read(range, bytes_max))
     }
 }
