@@ -8,10 +8,13 @@
 //! | `/`, `/workbench`, `/buy`, `/assets/…` | the page: the stage, the tools, and the form for phones |
 //! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
+//! | `/v1/cluster/log` | the last log entries of every lock node |
 //! | `/v1/faults` | fault injection on all instances |
 //! | `/v1/topology` | all instances and their health |
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
+//! | `/v1/scene` | two purchases that the presenter runs step by step (`domain/scene/`) |
+//! | `/v1/stage` | clears the page |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
 //! | `/v1/stream` | server-sent events for the page |
 //! | `/v1/sign-in` | exchanges the code of the presenter's link for the token |
@@ -21,6 +24,7 @@
 mod config;
 mod domain;
 mod http;
+mod records;
 mod state;
 mod upstream;
 mod workers;
@@ -66,10 +70,14 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         })
         .router(http::router(state.clone(), token));
     let feed = tokio::spawn(workers::feed::run(state.clone()));
+    let scenes = tokio::spawn(workers::scenes::run(state.clone()));
+    let page_faults = tokio::spawn(workers::page_faults::run(state.clone()));
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
     Ok(service_kit::serve(listener, router, config.hosts, shutdown)
         .also(prober)
         .also(feed)
+        .also(scenes)
+        .also(page_faults)
         .finally(async move { running_rounds.drain(Duration::from_millis(500)).await }))
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::response::sse::Event;
+use chrono::{DateTime, Utc};
 use lock_api::Lock;
 use service_kit::{Seats, bearer, http_client};
 use tokio::sync::{Semaphore, broadcast, watch};
@@ -13,10 +14,13 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::domain::lab::LabView;
 use crate::domain::link::Link;
+use crate::domain::pages::Pages;
 use crate::domain::sales::Sales;
 use crate::domain::topology::Topology;
-use crate::upstream::Upstream;
+use crate::upstream::{Instance, Upstream};
+use crate::workers::page_faults::PageFaults;
 use crate::workers::rounds::Rounds;
+use crate::workers::scenes::Scenes;
 
 /// Streams at the same time; a page has one.
 const STREAMS_MAX: usize = 256;
@@ -43,6 +47,11 @@ pub(crate) struct Inner {
     /// The lab that the page shows. A new round ends it.
     pub(crate) lab: watch::Sender<Option<LabView>>,
     pub(crate) sales: Sales,
+    pub(crate) scenes: Scenes,
+    /// When the presenter last cleared the stage.
+    pub(crate) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
+    pub(crate) pages: Pages,
+    pub(crate) page_faults: PageFaults,
     /// The messages for all open pages.
     pub(crate) feed: broadcast::Sender<Vec<Event>>,
     /// One slot for each open page.
@@ -79,6 +88,10 @@ impl AppState {
             rounds,
             lab: watch::Sender::default(),
             sales: Sales::default(),
+            scenes: Scenes::default(),
+            cleared_at: watch::Sender::default(),
+            pages: Pages::default(),
+            page_faults: PageFaults::default(),
             feed: broadcast::Sender::new(FEED_MAX),
             streams: Seats::new(STREAMS_MAX),
             audits: Semaphore::new(AUDITS_MAX),
@@ -94,6 +107,21 @@ impl AppState {
     pub(crate) fn inventory(&self) -> &Upstream {
         let [_, inventory, ..] = &self.services;
         inventory
+    }
+
+    /// The lock node that led at the last check.
+    pub(crate) fn leader(&self) -> Option<&Instance> {
+        let cluster = &self.topology.borrow().cluster;
+        let leader = cluster.leader?;
+        self.nodes.instances.get(cluster.nodes.iter().position(|node| node.has_id(leader))?)
+    }
+
+    /// The service or lock cluster that the name of a fault point begins with.
+    pub(crate) fn upstream_of_fault(&self, point: &str) -> Option<&Upstream> {
+        match point.split('.').next()? {
+            "raft" | "lock" => Some(&self.nodes),
+            service => self.upstream(service),
+        }
     }
 
     /// The service or lock cluster of this name.

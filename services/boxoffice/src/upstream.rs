@@ -95,7 +95,7 @@ impl Instance {
         Ok(response)
     }
 
-    fn health(&self) -> Health {
+    pub(crate) fn health(&self) -> Health {
         self.health.lock().unwrap_or_else(PoisonError::into_inner).0
     }
 
@@ -120,7 +120,7 @@ impl Instance {
 pub(crate) struct Upstream {
     pub(crate) name: &'static str,
     pub(crate) instances: Arc<[Instance]>,
-    /// For the audit, which reads typed records.
+    /// For the front door's own calls, which read typed answers.
     pub(crate) peer: Peer,
     timeout: Duration,
 }

@@ -10,6 +10,17 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     Ok(judge::round(&play(shop, plan, progress, burst).await?))
 }
 
+/// [`run`] without the purchase that first tests the strategy. That purchase would wait for an election in place of the buyers.
+pub async fn run_without_probe(
+    shop: &Shop,
+    plan: &Plan,
+    progress: &Progress,
+) -> Result<RoundReport, ShopError> {
+    let burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
+    progress.enter(Phase::Preparing, 0);
+    Ok(judge::round(&sell(shop, plan, progress, burst).await?))
+}
+
 /// Runs one round whose buyers are sent by `burst`, and returns everything that it is judged by.
 pub async fn play<E: From<ShopError>>(
     shop: &Shop,
@@ -19,6 +30,15 @@ pub async fn play<E: From<ShopError>>(
 ) -> Result<Evidence, E> {
     progress.enter(Phase::Preparing, 0);
     shop.probe(plan).await?;
+    sell(shop, plan, progress, burst).await
+}
+
+async fn sell<E: From<ShopError>>(
+    shop: &Shop,
+    plan: &Plan,
+    progress: &Progress,
+    burst: impl AsyncFnOnce() -> Result<Burst, E>,
+) -> Result<Evidence, E> {
     shop.prepare(plan).await?;
     let before = shop.lock_counters().await;
     let burst = burst().await?;

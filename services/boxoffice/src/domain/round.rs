@@ -12,6 +12,8 @@ use utoipa::ToSchema;
 const CAPACITY_MAX: u32 = 1000;
 /// Most buyers of a round.
 const BUYERS_MAX: u32 = 2000;
+/// Most clicks of a buyer.
+const CLICKS_MAX: u32 = 2;
 
 /// The body of `POST /v1/rounds`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -31,6 +33,13 @@ pub(crate) struct StartRound {
     /// Buyers, released together.
     #[schema(minimum = 1, maximum = 2000, example = 20)]
     pub(crate) buyers: u32,
+    /// How often each buyer sends the purchase at the same moment: 2 is a double click (default: 1).
+    #[serde(default = "one")]
+    #[schema(minimum = 1, maximum = 2)]
+    pub(crate) clicks: u32,
+    /// Whether one purchase tests the strategy before the buyers come (default: yes).
+    #[serde(default = "yes")]
+    pub(crate) probe: bool,
     /// Whether a retry storm follows the burst (default: yes).
     #[serde(default = "yes")]
     pub(crate) retry_storm: bool,
@@ -46,8 +55,8 @@ fn yes() -> bool {
     true
 }
 
-fn one() -> u64 {
-    1
+fn one<T: From<u8>>() -> T {
+    1.into()
 }
 
 impl StartRound {
@@ -55,9 +64,11 @@ impl StartRound {
     pub(crate) fn plan(&self, run: RunId) -> Result<Plan, Problem> {
         let strategy = parse_strategy(&self.strategy)?;
         let mut errors = Vec::new();
-        for (pointer, value, max) in
-            [("/capacity", self.capacity, CAPACITY_MAX), ("/buyers", self.buyers, BUYERS_MAX)]
-        {
+        for (pointer, value, max) in [
+            ("/capacity", self.capacity, CAPACITY_MAX),
+            ("/buyers", self.buyers, BUYERS_MAX),
+            ("/clicks", self.clicks, CLICKS_MAX),
+        ] {
             if !(1..=max).contains(&value) {
                 let reason = format!("a whole number from 1 to {max}");
                 errors.push(FieldError { pointer: pointer.into(), reason });
@@ -72,6 +83,7 @@ impl StartRound {
             payment_key: self.payment_key,
             capacity: self.capacity,
             buyers: self.buyers,
+            clicks: self.clicks,
             storm: self.retry_storm.then(StormPlan::default),
             ..Plan::new(run, strategy)
         })

@@ -64,6 +64,11 @@ impl Sales {
         }
     }
 
+    /// Forgets all sales. Their numbers are not used again.
+    pub(crate) fn forget(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).sales.clear();
+    }
+
     /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next sale.
     pub(crate) fn since(&self, number: u64) -> (Option<String>, u64) {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);

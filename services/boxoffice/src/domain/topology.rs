@@ -9,6 +9,8 @@ use utoipa::ToSchema;
 
 /// How many locks, and how many waiters of each, the page shows.
 const SHOWN: usize = 12;
+/// A member that has not answered its leader for longer than an election takes is cut off.
+const SILENT_MS_MAX: u64 = 1500;
 
 /// The health of an instance, best first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
@@ -64,10 +66,14 @@ impl NodeView {
 /// The lock cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct ClusterView {
-    /// The leader of the highest term.
+    /// The leader of the highest term. It can grant locks only if `connected` is a majority of `voters`.
     pub(crate) leader: Option<u64>,
     /// The highest term of any node.
     pub(crate) term: u64,
+    /// The leader and the voters that answer it. Without a leader, the voters that are not known to be down.
+    pub(crate) connected: usize,
+    /// The members that vote.
+    pub(crate) voters: usize,
     pub(crate) nodes: Vec<NodeView>,
 }
 
@@ -77,10 +83,25 @@ impl ClusterView {
         let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
         let term = statuses().map(|status| status.term).max().unwrap_or(0);
         let newest = || statuses().filter(|status| status.term == term);
-        let leads = |status: &ClusterStatus| (status.role == Role::Leader).then_some(status.id);
-        let leader = newest().find_map(leads).or_else(|| newest().find_map(|status| status.leader));
-        Self { leader, term, nodes }
+        let leading = newest().find(|status| status.role == Role::Leader);
+        let leader = leading.map(|status| status.id).or_else(|| newest().find_map(|status| status.leader));
+        let members = leading.or_else(|| newest().next()).map_or(&[][..], |status| &status.members);
+        let voting = || members.iter().filter(|member| member.voter);
+        let voters = if members.is_empty() { nodes.len() } else { voting().count() };
+        let connected = match leading {
+            // A leader keeps its role when it is cut off, so the role says nothing about a majority.
+            Some(status) => voting().filter(|member| answers(status, member.id)).count(),
+            None => voters.saturating_sub(nodes.len() - statuses().count()),
+        };
+        Self { leader, term, connected, voters, nodes }
     }
+}
+
+/// Whether a member is the leader, or has answered it lately.
+fn answers(leader: &ClusterStatus, id: u64) -> bool {
+    let silent_ms =
+        leader.replication.iter().find(|member| member.id == id).and_then(|member| member.silent_ms);
+    id == leader.id || silent_ms.is_some_and(|ms| ms <= SILENT_MS_MAX)
 }
 
 /// All services and the lock cluster.

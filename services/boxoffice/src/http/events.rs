@@ -4,7 +4,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use service_kit::Problem;
 use ticketing_types::EventId;
-use ticketing_types::inventory::{CreateEvent, EventList, EventView};
+use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList};
 
 use super::pass::pass;
 use crate::state::AppState;
@@ -47,5 +47,14 @@ pub(super) async fn create(State(state): State<AppState>, request: Request) -> R
     )
 )]
 pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+    pass(state.inventory(), request).await
+}
+
+/// List the strategies for which the shop has the server or the database.
+#[utoipa::path(
+    get, path = "/v1/strategies", tag = "page", operation_id = "list_strategies",
+    responses((status = 200, body = StrategyList, description = "The strategies"))
+)]
+pub(super) async fn strategies(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     pass(state.inventory(), request).await
 }

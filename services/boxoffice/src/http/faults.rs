@@ -11,10 +11,11 @@ use axum::response::Response;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use service_kit::faults::Rule;
-use service_kit::{ApiPath, Outgoing, Problem};
+use service_kit::{ApiPath, ApiQuery, Outgoing, Problem};
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
+use crate::domain::pages::{ForPage, Owner};
 use crate::state::AppState;
 use crate::upstream;
 
@@ -96,7 +97,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
 /// Arm a fault point on every instance that has it.
 #[utoipa::path(
     put, path = "/v1/faults/{*point}", tag = "faults",
-    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`")),
+    params(("point" = String, Path, example = "inventory.critical-section", description = "From `GET /v1/faults`"), ForPage),
     request_body(content = Rule, example = json!({"effect": "delay=500ms", "scope": "example-gala"})),
     responses(
         (status = 200, body = FaultsView, description = "Armed; the points of one instance"),
@@ -107,9 +108,10 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
 pub(super) async fn arm(
     state: State<AppState>,
     point: ApiPath<String>,
+    ApiQuery(page): ApiQuery<ForPage>,
     request: Request,
 ) -> Result<Response, Problem> {
-    send_to_all(state, point, request).await
+    send_to_all(state, point, page.owner(), request).await
 }
 
 /// Disarm a fault point on every instance that has it.
@@ -127,7 +129,7 @@ pub(super) async fn disarm(
     point: ApiPath<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    send_to_all(state, point, request).await
+    send_to_all(state, point, None, request).await
 }
 
 /// Sends the request to every instance of the service that the name of the point begins with. Returns a refusal if there
@@ -135,13 +137,10 @@ pub(super) async fn disarm(
 async fn send_to_all(
     State(state): State<AppState>,
     ApiPath(point): ApiPath<String>,
+    owner: Option<Owner>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let service = match point.split('.').next().unwrap_or_default() {
-        "raft" | "lock" => state.nodes.name,
-        service => service,
-    };
-    let Some(upstream) = state.upstream(service) else {
+    let Some(upstream) = state.upstream_of_fault(&point) else {
         let known: Vec<_> =
             state.services.iter().map(|service| service.name).chain(["raft", "lock"]).collect();
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-fault-point")
@@ -151,6 +150,7 @@ async fn send_to_all(
             .with("known", known));
     };
     let request = upstream::copy(request).await?;
+    let mut owners = state.page_faults.lock().await;
     let calls = upstream
         .instances
         .iter()
@@ -162,6 +162,12 @@ async fn send_to_all(
             Ok(refusal) => return Ok(refusal.map(Body::from)),
             Err(_) => unreachable.push(url),
         }
+    }
+    if done.is_some() {
+        match owner {
+            Some(owner) => owners.insert(point, owner),
+            None => owners.remove(&point),
+        };
     }
     match done {
         Some(response) if unreachable.is_empty() => Ok(response.map(Body::from)),

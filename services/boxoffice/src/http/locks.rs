@@ -98,9 +98,9 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     let mut request = upstream::copy(request).await?;
     // The answer to `HEAD` would have no body to read.
     request.method = Method::GET;
-    let leader = leader_url(state);
+    let leader = state.leader().map(|leader| &leader.url);
     let mut nodes: Vec<_> = state.nodes.instances.iter().collect();
-    nodes.sort_by_key(|node| Some(&node.url) != leader.as_ref());
+    nodes.sort_by_key(|node| Some(&node.url) != leader);
     let mut causes = Vec::new();
     for node in nodes {
         causes.push(match node.send(&request, TIMEOUT).await {
@@ -117,10 +117,4 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     }
     Err(Problem::busy("lock-cluster-unavailable", Duration::from_secs(1))
         .detail(format!("no lock node could answer ({})", causes.join("; "))))
-}
-
-fn leader_url(state: &AppState) -> Option<String> {
-    let cluster = &state.topology.borrow().cluster;
-    let leader = cluster.leader?;
-    cluster.nodes.iter().find(|node| node.has_id(leader)).map(|node| node.instance.url.clone())
 }

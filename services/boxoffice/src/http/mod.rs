@@ -6,24 +6,33 @@ mod events;
 mod faults;
 mod lab;
 mod locks;
+mod log;
 mod openapi;
 mod page;
 mod pass;
 mod presenter;
 mod purchases;
 mod rounds;
+mod scene;
+mod stage;
 mod stream;
+
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::middleware::from_fn_with_state;
 use axum::{Json, Router};
-use service_kit::Secret;
-use utoipa::OpenApi;
+use serde::Deserialize;
+use service_kit::{ApiQuery, Secret};
+use utoipa::{IntoParams, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::topology::Topology;
 use crate::state::AppState;
+
+/// How long a request waits for the next check of the instances.
+const NEXT_CHECK_WITHIN: Duration = Duration::from_secs(5);
 
 /// Returns all routes, and their description. `token` is the presenter's.
 pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa::openapi::OpenApi) {
@@ -34,13 +43,20 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(purchases::show))
         .routes(routes!(purchases::cancel))
         .routes(routes!(locks::cluster))
+        .routes(routes!(log::show))
         .routes(routes!(locks::list))
         .routes(routes!(locks::show))
         .routes(routes!(topology))
         .routes(routes!(audit::show))
+        .routes(routes!(audit::statements))
         .routes(routes!(rounds::start, rounds::list))
         .routes(routes!(rounds::show))
         .routes(routes!(lab::show))
+        .routes(routes!(stage::clear))
+        .routes(routes!(events::strategies))
+        .routes(routes!(scene::show, scene::start))
+        .routes(routes!(scene::act))
+        .routes(routes!(scene::vote))
         .routes(routes!(stream::stream))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
@@ -53,12 +69,22 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
     (router.layer(from_fn_with_state(token, presenter::admit)), document)
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TopologyQuery {
+    /// Answers at the end of the next check, or after 5 seconds.
+    fresh: Option<bool>,
+}
+
 /// Show the instances of all services and the nodes of the lock cluster, as the last check found them.
 #[utoipa::path(
-    get, path = "/v1/topology", tag = "page",
+    get, path = "/v1/topology", tag = "page", params(TopologyQuery),
     responses((status = 200, body = Topology, description = "All parts and their health"))
 )]
-async fn topology(State(state): State<AppState>) -> Json<Topology> {
+async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<TopologyQuery>) -> Json<Topology> {
+    if query.fresh == Some(true) {
+        _ = tokio::time::timeout(NEXT_CHECK_WITHIN, state.topology.subscribe().changed()).await;
+    }
     let cluster = state.topology.borrow().cluster.clone();
     // The services' health is newer than the last check: each request that finds an instance down notes it.
     Json(Topology { services: state.services.iter().map(|service| service.view()).collect(), cluster })

@@ -32,6 +32,7 @@ const PRESENTER: &str = "presenter";
         (name = "locks", description = "The lock cluster, to read"),
         (name = "rounds", description = "Many buyers at once, with a verdict"),
         (name = "faults", description = "Delays, errors and crashes on purpose"),
+        (name = "scene", description = "Two purchases, step by step"),
         (name = "page", description = "What the page shows"),
         (name = "service", description = "Health, metrics and documentation"),
     ),

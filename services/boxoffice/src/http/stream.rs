@@ -6,6 +6,8 @@
 //! | `locks` | the locks with the longest queues |
 //! | `stock` | the watched event (`?event_id=`), as in `/v1/events/{id}` |
 //! | `lab` | the lab that runs in a terminal, as in `PUT /v1/lab`; `null` after a new round |
+//! | `cleared` | when the stage was last cleared |
+//! | `scene` | the two purchases that run step by step, as in `/v1/scene` |
 //! | `round` | the newest round with its progress |
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
@@ -46,9 +48,11 @@ pub(super) struct Watch {
     /// Ends the stream after this time, at most `2m`, for clients that show only complete answers.
     #[param(example = "1s")]
     end_after: Option<Wait>,
+    /// The name of a page. Its faults and its scene last while such a stream is open.
+    page: Option<String>,
 }
 
-/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab` and `round`, each when it has changed, and new `sales`.
+/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene` and `round`, each when it has changed, and new `sales`.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(
@@ -57,11 +61,12 @@ pub(super) struct Watch {
 )]
 pub(super) async fn stream(
     State(state): State<AppState>,
-    ApiQuery(Watch { event_id, end_after }): ApiQuery<Watch>,
+    ApiQuery(Watch { event_id, end_after, page }): ApiQuery<Watch>,
 ) -> Result<impl IntoResponse, Problem> {
     // If too many pages are open, the oldest stream ends. Its page connects again.
     let slot = state.streams.take().expect("a stream is never marked as busy");
     let shutdown = state.shutdown.clone();
+    let page = page.map(|page| state.pages.open(page));
     // Subscribed, so that the prober reads the locks.
     let locks = state.locks.subscribe();
     // Subscribed before the first messages are written, so that no change is missed. The page ignores a sale that it has.
@@ -72,7 +77,7 @@ pub(super) async fn stream(
     let stocks = stream::iter(event_id).flat_map(move |event_id| stocks(state.clone(), event_id));
     // The stream also ends with the front door; otherwise it would delay the shutdown.
     let end = async move {
-        let _locks = locks;
+        let _open = (locks, page);
         tokio::select! {
             () = sleep(end_after.unwrap_or_default().0), if end_after.is_some() => {}
             () = slot.lost() => {}

@@ -43,6 +43,8 @@ pub(crate) fn changes(state: &AppState, sent: &mut Sent) -> Vec<Event> {
     let now = [
         ("topology", Some(json(&*state.topology.borrow()))),
         ("locks", Some(json(&*state.locks.borrow()))),
+        ("cleared", Some(json(&*state.cleared_at.borrow()))),
+        ("scene", Some(json(&state.scenes.view()))),
         // Before the round, whose hall needs the place of the lab.
         ("lab", Some(json(&*state.lab.borrow()))),
         ("round", state.rounds.newest().as_ref().map(json)),

@@ -59,14 +59,20 @@ impl Rounds {
         kept.push_front((round.clone(), progress.clone()));
         kept.truncate(KEPT_MAX);
         drop(kept);
-        let rounds = self.clone();
-        self.tasks.spawn(async move { rounds.run(&plan, &progress).await });
+        let (rounds, probe) = (self.clone(), round.request.probe);
+        self.tasks.spawn(async move { rounds.run(&plan, probe, &progress).await });
         Ok(round)
     }
 
-    async fn run(&self, plan: &Plan, progress: &Progress) {
+    async fn run(&self, plan: &Plan, probe: bool, progress: &Progress) {
+        let round = async {
+            match probe {
+                true => buyers::round::run(&self.shop, plan, progress).await,
+                false => buyers::round::run_without_probe(&self.shop, plan, progress).await,
+            }
+        };
         let (status, result, detail) = tokio::select! {
-            ended = buyers::round::run(&self.shop, plan, progress) => match ended {
+            ended = round => match ended {
                 Ok(report) => (RoundStatus::Done, Some(report), None),
                 Err(error @ ShopError::StrategyUnavailable { .. }) => {
                     (RoundStatus::Skipped, None, Some(error.to_string()))
@@ -93,6 +99,10 @@ impl Rounds {
     /// Returns the newest round with its progress.
     pub(crate) fn newest(&self) -> Option<RoundView> {
         self.kept().front().map(now)
+    }
+
+    pub(crate) fn forget_finished(&self) {
+        self.kept().retain(|(round, _)| round.status == RoundStatus::Running);
     }
 
     fn kept(&self) -> MutexGuard<'_, VecDeque<(RoundView, Progress)>> {

@@ -28,7 +28,7 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
         if let Some(location) = reply.header("location") {
             newest_id = location.rsplit('/').next().unwrap().to_owned();
         }
-        if path.starts_with("/v1/audit") {
+        if path == "/v1/audit/{event_id}" {
             assert_eq!(reply.body["verdict"], "pass", "{}", reply.body);
         }
     }

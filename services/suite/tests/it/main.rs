@@ -12,6 +12,8 @@
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`processes`] | services as separate programs, killed in turn |
 //! | [`paused_holder`] | a lock holder that is paused for longer than its session lives |
+//! | [`scene`] | two purchases that the presenter runs step by step |
+//! | [`live_log`] | the logs of the lock nodes and their majority, as the page gets them |
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
 //! | [`money`] | a card processor that is slow or ends an authorization, and errors after a commit |
 //! | [`carts`] | carts with the same events in opposite orders |
@@ -40,6 +42,7 @@ mod labs;
 mod last_ticket;
 mod lifecycle;
 mod limit;
+mod live_log;
 mod lock_token;
 mod mixed;
 mod money;
@@ -52,6 +55,7 @@ mod processes;
 mod public_port;
 mod releases;
 mod retry_storm;
+mod scene;
 mod secured;
 mod support;
 mod three_locks;

@@ -24,6 +24,7 @@
 
 mod invariants;
 mod records;
+mod statements;
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 
 pub(crate) use records::Records;
 use records::View;
+pub(crate) use statements::{Statement, Statements};
 
 /// Judges one event.
 pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
@@ -62,6 +64,12 @@ pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -
         invariants,
         verdict,
     }
+}
+
+/// Whether a report is final. A verdict `fail` is not enough: its numbers may still grow.
+pub(crate) fn is_complete(report: &AuditReport) -> bool {
+    report.purchases.pending == 0
+        && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
 }
 
 fn count(view: &View<'_>, is: impl Fn(&PurchaseRecord) -> bool) -> i64 {

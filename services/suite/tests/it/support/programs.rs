@@ -116,7 +116,7 @@ impl Programs {
         };
         let listen = match service {
             "gateway" => {
-                command.args(["--database-url", &database(dir, "gateway")]);
+                command.args(["--enable-faults", "--database-url", &database(dir, "gateway")]);
                 ports.gateway
             }
             "boxoffice" => {

@@ -1,0 +1,76 @@
+//! Which pages are open, so that the faults and the scene of a closed page can be ended.
+//!
+//! A page chooses a random name. It sends the name with its stream, and with each request that starts something. The
+//! stream is the only sign of life that also ends if the browser crashes, and that continues in a background tab.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+/// How long a page may be without a stream. A browser reconnects after three seconds.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// The query of a request that starts something for a page.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ForPage {
+    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds.
+    page: Option<String>,
+}
+
+impl ForPage {
+    pub(crate) fn owner(self) -> Option<Owner> {
+        self.page.map(|page| Owner { page, seen_at: Instant::now() })
+    }
+}
+
+/// The page that has started something.
+#[derive(Debug)]
+pub(crate) struct Owner {
+    page: String,
+    seen_at: Instant,
+}
+
+/// The names of the open streams.
+#[derive(Debug, Default)]
+pub(crate) struct Pages(Mutex<Vec<Weak<str>>>);
+
+impl Pages {
+    /// Counts a page as open until the result is dropped.
+    pub(crate) fn open(&self, page: String) -> Arc<str> {
+        let (page, mut streams) = (Arc::from(page), self.streams());
+        streams.retain(|name| name.strong_count() > 0);
+        streams.push(Arc::downgrade(&page));
+        page
+    }
+
+    /// Whether the owner has been closed for a while. Call it regularly: it notes when the page was last seen.
+    pub(crate) fn has_left(&self, owner: &mut Owner, now: Instant) -> bool {
+        if self.streams().iter().filter_map(Weak::upgrade).any(|page| *page == *owner.page) {
+            owner.seen_at = now;
+        }
+        now.saturating_duration_since(owner.seen_at) > GRACE
+    }
+
+    fn streams(&self) -> MutexGuard<'_, Vec<Weak<str>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_has_left_when_its_stream_has_been_closed_for_longer_than_a_reload_takes() {
+        let (pages, start) = (Pages::default(), Instant::now());
+        let mut owner = Owner { page: "stage".to_owned(), seen_at: start };
+        let (stage, _other) = (pages.open("stage".to_owned()), pages.open("other".to_owned()));
+        assert!(!pages.has_left(&mut owner, start + 10 * GRACE));
+        drop(stage);
+        assert!(!pages.has_left(&mut owner, start + 11 * GRACE));
+        assert!(pages.has_left(&mut owner, start + 12 * GRACE));
+    }
+}

@@ -1,0 +1,174 @@
+//! A scene: two real purchases that the presenter runs step by step (lock, read, write, unlock, charge).
+//!
+//! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change what the purchases may do.
+//! `workers/scenes` sends that to the services as orders for their breakpoints, and records here what they report. Nothing
+//! is predicted: a lock has expired when the lock cluster says so, and the result is the audit's.
+
+mod column;
+mod setup;
+mod votes;
+
+use axum::http::StatusCode;
+use lock_api::Holder;
+use serde::{Deserialize, Serialize};
+use service_kit::Problem;
+use service_kit::breakpoints::Orders;
+use ticketing_types::EventId;
+use ticketing_types::audit::AuditReport;
+use ticketing_types::stepping::Row;
+use utoipa::ToSchema;
+
+use self::column::{Column, KeepAlive};
+pub(crate) use self::setup::{Challenge, Setup};
+pub(crate) use self::votes::Vote;
+use self::votes::Votes;
+use super::audit::{Statement, is_complete};
+
+/// What the presenter does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Action {
+    /// Starts the next step of Ana.
+    StepFirst,
+    /// Starts the next step of Ben, or of Ana's second click.
+    StepSecond,
+    /// Stops the keep-alive of the lock's holder. Does nothing under a protection without a lock.
+    ExpireLock,
+    /// Loses the card processor's first reply to each charge that has not started yet.
+    LoseReply,
+}
+
+/// A scene, as the page shows it.
+#[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
+pub(crate) struct Scene {
+    /// Each scene has its own event.
+    pub(crate) event_id: EventId,
+    pub(crate) setup: Setup,
+    #[schema(value_type = Vec<Column>)]
+    pub(crate) columns: [Column; 2],
+    /// Null if it could not be read.
+    pub(crate) row: Option<Row>,
+    lock: LockState,
+    /// Null if they could not be read.
+    pub(crate) statements: Option<Vec<Statement>>,
+    pub(crate) votes: Votes,
+    /// From the audit, when both purchases have ended.
+    pub(crate) result: Option<SceneResult>,
+}
+
+/// The lock, as the lock cluster reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(tag = "state", rename_all = "snake_case")]
+enum LockState {
+    /// The protection has no lock.
+    Unused,
+    /// The lock cluster did not answer.
+    Unknown,
+    Free,
+    Held {
+        token: u64,
+    },
+}
+
+/// The audit's numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+pub(crate) struct SceneResult {
+    sold: i64,
+    oversold: i64,
+    double_charged: i64,
+}
+
+impl Scene {
+    pub(crate) fn new(event_id: EventId, setup: Setup) -> Self {
+        Self {
+            event_id,
+            setup,
+            columns: Default::default(),
+            row: None,
+            lock: if setup.has_lock() { LockState::Unknown } else { LockState::Unused },
+            statements: Some(Vec::new()),
+            votes: Votes::default(),
+            result: None,
+        }
+    }
+
+    /// Applies an action, or changes nothing and says why.
+    pub(crate) fn act(&mut self, action: Action) -> Result<(), Problem> {
+        match action {
+            Action::StepFirst | Action::StepSecond => {
+                let column = &mut self.columns[usize::from(action == Action::StepSecond)];
+                if column.is_running() || column.keep_alive == KeepAlive::Stopped {
+                    return Err(refused(
+                        "this purchase is still in its last step, or its lock is about to expire",
+                    ));
+                }
+                // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
+                column.started += usize::from(column.answer.is_none());
+            }
+            Action::ExpireLock if !self.setup.has_lock() => {}
+            Action::ExpireLock => {
+                let holder = self.columns.iter_mut().find(|column| column.token().is_some());
+                holder.ok_or_else(|| refused("no purchase holds the lock"))?.keep_alive = KeepAlive::Stopped;
+            }
+            Action::LoseReply => {
+                for column in &mut self.columns {
+                    column.loses_reply |= column.answer.is_none() && !column.is_charging();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the orders for one purchase at the instances of a service.
+    pub(crate) fn orders(&self, column: usize, service: &str) -> Orders {
+        self.columns[column].orders(service, self.setup.challenge)
+    }
+
+    /// Whether a step is about to finish. One that waits for the lock of the other purchase is not.
+    pub(crate) fn is_moving(&self) -> bool {
+        let is_locked = self.columns.iter().any(|column| column.token().is_some());
+        self.columns.iter().any(|column| column.is_running() && !(is_locked && column.steps.is_empty()))
+    }
+
+    /// Whether there can be a charge or a result.
+    pub(crate) fn needs_audit(&self) -> bool {
+        self.columns.iter().any(|column| column.is_charging() || column.answer.is_some())
+    }
+
+    /// Records the holder of the lock, which was read after the steps. `None` if the lock cluster did not answer.
+    pub(crate) fn see_lock(&mut self, holder: Option<Option<Holder>>) {
+        let Some(holder) = holder else {
+            self.lock = LockState::Unknown;
+            return;
+        };
+        let token = holder.map(|holder| holder.fencing_token);
+        self.lock = token.map_or(LockState::Free, |token| LockState::Held { token });
+        for column in &mut self.columns {
+            if column.token().is_some() && column.token() != token {
+                column.keep_alive = KeepAlive::Expired;
+            }
+        }
+    }
+
+    /// Records an audit, which was read after the answers.
+    pub(crate) fn see_audit(&mut self, report: &AuditReport) {
+        let have_ended = self.columns.iter().all(|column| column.answer.is_some());
+        // A lock is released in the background, and the last picture should show that.
+        if have_ended && is_complete(report) && !matches!(self.lock, LockState::Held { .. }) {
+            let &AuditReport { sold, oversold, double_charged, .. } = report;
+            self.result = Some(SceneResult { sold, oversold, double_charged });
+        }
+    }
+
+    /// Takes over what the services have reported. Votes may have arrived meanwhile, and stay.
+    pub(crate) fn update(&mut self, newer: Self) {
+        *self = Self { votes: std::mem::take(&mut self.votes), ..newer };
+        let lost_a_reply = |column: &Column| column.loses_reply && column.is_charging();
+        self.votes.is_closed =
+            self.columns.iter().all(Column::is_decided) || self.columns.iter().any(lost_a_reply);
+    }
+}
+
+pub(crate) fn refused(why: &str) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "action-refused").detail(why)
+}

@@ -1,0 +1,59 @@
+//! `GET /v1/cluster/log`: the last entries of every lock node, side by side.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use futures::future::join_all;
+use lock_api::LogTail;
+use serde::{Deserialize, Serialize};
+use service_kit::{ApiQuery, Outgoing, Problem};
+use ticketing_types::id::shorten_uuids;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::state::AppState;
+
+/// How long a node may take. A container that was killed does not refuse the connection.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct LogQuery {
+    /// Also shows up to 8 entries from this index on, to see what has replaced an entry.
+    #[param(minimum = 0)]
+    from: Option<i64>,
+}
+
+/// The logs of the lock nodes.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Logs {
+    /// Without the nodes that did not answer.
+    nodes: Vec<LogTail>,
+}
+
+/// Show the end of each lock node's log.
+#[utoipa::path(
+    get, path = "/v1/cluster/log", tag = "locks", operation_id = "show_logs", params(LogQuery),
+    responses((status = 200, body = Logs, description = "The logs; ids in the names of locks are shortened"))
+)]
+pub(super) async fn show(
+    State(state): State<AppState>,
+    ApiQuery(LogQuery { from }): ApiQuery<LogQuery>,
+) -> Result<Json<Logs>, Problem> {
+    if from.is_some_and(i64::is_negative) {
+        return Err(Problem::invalid("/from", "an index is 0 or more"));
+    }
+    let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
+    let request = Outgoing::get(format!("/v1/cluster/log{query}"));
+    let responses = join_all(state.nodes.instances.iter().map(|node| node.send(&request, TIMEOUT))).await;
+    let mut nodes: Vec<LogTail> = responses
+        .iter()
+        .flatten()
+        .filter_map(|response| serde_json::from_slice(response.body()).ok())
+        .collect();
+    for action in nodes.iter_mut().flat_map(|node| &mut node.entries).flat_map(|entry| &mut entry.action) {
+        // The lock of a payment has the id of its purchase, with which a client could cancel it.
+        action.name = action.name.as_deref().map(shorten_uuids);
+    }
+    Ok(Json(Logs { nodes }))
+}

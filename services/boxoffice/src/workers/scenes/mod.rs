@@ -1,0 +1,178 @@
+//! Runs the scene: one at a time, for all pages. `domain/scene` has its rules.
+//!
+//! The worker looks at the scene twice per second, which also renews the orders of its breakpoints. It ends a scene whose
+//! page is closed or whose time is over. The purchases then run to their end like any others.
+
+mod purchases;
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use chrono::Utc;
+use serde::Serialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use service_kit::{Problem, repeat};
+use ticketing_types::EventId;
+use ticketing_types::stepping::TIME_MAX;
+use tokio::sync::{Mutex, watch};
+use utoipa::ToSchema;
+
+use self::purchases::Purchases;
+use crate::domain::pages::Owner;
+use crate::domain::scene::{Action, Scene, Setup, Vote, refused};
+use crate::state::AppState;
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How long the response to an action waits for its step, and how often it asks.
+const STEP_WITHIN: Duration = Duration::from_secs(1);
+const STEP_POLL: Duration = Duration::from_millis(20);
+/// A scene ends after this time without an action.
+const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// The scene at one moment.
+#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+pub(crate) struct SceneView {
+    /// Grows with each change. A page gets views as responses and from its stream, in any order.
+    revision: i64,
+    /// Null if no scene was started, or if it was ended before its result.
+    scene: Option<Scene>,
+}
+
+/// The scene of this front door.
+#[derive(Default)]
+pub(crate) struct Scenes {
+    view: watch::Sender<SceneView>,
+    /// Locked during calls to the services, so that older orders do not follow newer ones.
+    running: Mutex<Option<Running>>,
+}
+
+/// A scene that has no result yet.
+struct Running {
+    scene: Scene,
+    purchases: Purchases,
+    owner: Option<Owner>,
+    started_at: Instant,
+    acted_at: Instant,
+}
+
+/// Looks at the scene until the front door stops.
+pub(crate) async fn run(state: AppState) {
+    let state = &state;
+    repeat(LOOK_EVERY, state.shutdown.clone(), move || state.scenes.look(state)).await;
+    state.scenes.end(state).await;
+}
+
+impl Scenes {
+    pub(crate) fn view(&self) -> SceneView {
+        self.view.borrow().clone()
+    }
+
+    /// Starts a scene on a new event, in place of the one before.
+    pub(crate) async fn start(
+        &self,
+        state: &AppState,
+        setup: Setup,
+        owner: Option<Owner>,
+    ) -> Result<(), Problem> {
+        let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
+        let mut scene = Scene::new(event_id, setup);
+        let mut purchases = Purchases::of(&scene);
+        // First, so that a shop without faults creates no event.
+        purchases.advance(state, &mut scene).await?;
+        let price = json!({ "amount_minor": 4900, "currency": "EUR" });
+        let event = json!({ "id": scene.event_id, "name": "Step by step", "capacity": setup.challenge.seats(), "price": price });
+        state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;
+        purchases.observe(state, &mut scene).await;
+
+        let (mut running, now) = (self.running.lock().await, Instant::now());
+        self.change(|shown| *shown = Some(scene.clone()));
+        if let Some(before) =
+            running.replace(Running { scene, purchases, owner, started_at: now, acted_at: now })
+        {
+            before.purchases.release(state).await;
+        }
+        Ok(())
+    }
+
+    /// Applies an action, and waits briefly for its effect.
+    pub(crate) async fn act(&self, state: &AppState, action: Action) -> Result<(), Problem> {
+        let mut running = self.running.lock().await;
+        let Some(Running { scene, purchases, acted_at, .. }) = &mut *running else {
+            return if self.view.borrow().scene.is_some() { Ok(()) } else { Err(no_scene()) };
+        };
+        scene.act(action)?;
+        *acted_at = Instant::now();
+        // The action is accepted. If an instance refuses the orders now, the worker sends them again.
+        while purchases.advance(state, scene).await.is_ok()
+            && scene.is_moving()
+            && acted_at.elapsed() < STEP_WITHIN
+        {
+            tokio::time::sleep(STEP_POLL).await;
+        }
+        purchases.observe(state, scene).await;
+        self.show(scene);
+        Ok(())
+    }
+
+    pub(crate) fn vote(&self, vote: Vote) -> Result<(), Problem> {
+        let mut counted = Err(no_scene());
+        self.change(|shown| {
+            if let Some(scene) = shown {
+                counted = scene.votes.add(vote);
+            }
+        });
+        counted
+    }
+
+    /// Removes the scene from the pages, and releases its purchases.
+    pub(crate) async fn end(&self, state: &AppState) {
+        self.remove(state, &mut *self.running.lock().await).await;
+    }
+
+    async fn remove(&self, state: &AppState, running: &mut Option<Running>) {
+        self.change(|shown| *shown = None);
+        if let Some(running) = running.take() {
+            running.purchases.release(state).await;
+        }
+    }
+
+    async fn look(&self, state: &AppState) -> Result<(), Infallible> {
+        let mut running = self.running.lock().await;
+        // A scene with a result stays on the pages, and needs no more work.
+        running.take_if(|running| running.scene.result.is_some());
+        let Some(Running { scene, purchases, owner, started_at, acted_at }) = &mut *running else {
+            return Ok(());
+        };
+        let has_left = owner.as_mut().is_some_and(|owner| state.pages.has_left(owner, Instant::now()));
+        if has_left || acted_at.elapsed() > IDLE_MAX || started_at.elapsed() > TIME_MAX {
+            self.remove(state, &mut running).await;
+            return Ok(());
+        }
+        if let Err(error) = purchases.advance(state, scene).await {
+            tracing::warn!(%error, "an instance refused the orders of the scene");
+        }
+        purchases.observe(state, scene).await;
+        self.show(scene);
+        Ok(())
+    }
+
+    fn show(&self, scene: &Scene) {
+        self.change(|shown| shown.iter_mut().for_each(|shown| shown.update(scene.clone())));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Option<Scene>)) {
+        self.view.send_modify(|view| {
+            let before = view.scene.clone();
+            change(&mut view.scene);
+            if view.scene != before {
+                // From the clock, so that it also grows across a restart of the front door.
+                view.revision = Utc::now().timestamp_millis().max(view.revision + 1);
+            }
+        });
+    }
+}
+
+fn no_scene() -> Problem {
+    refused("no scene is running")
+}

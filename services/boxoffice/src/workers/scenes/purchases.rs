@@ -1,0 +1,157 @@
+//! The two purchases of a scene: sends them to checkout, controls their breakpoints, and reads what they have changed.
+
+use std::time::Duration;
+
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use chrono::Utc;
+use futures::future::join_all;
+use lock_api::{Holder, Lock};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use service_kit::breakpoints::Orders;
+use service_kit::{Outgoing, Problem};
+use ticketing_types::header::{BREAKPOINTS, IDEMPOTENCY_KEY};
+use ticketing_types::stepping::{GuardedRow, Step, TIME_MAX};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::domain::audit::{Statements, judge};
+use crate::domain::scene::{Challenge, Scene};
+use crate::domain::topology::Health;
+use crate::records;
+use crate::state::AppState;
+
+/// How long an instance may take. All calls of one look together must take less than the lease of the orders.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct Purchases([Purchase; 2]);
+
+struct Purchase {
+    /// The name of its orders.
+    name: String,
+    headers: HeaderMap,
+    body: Value,
+    /// The request in progress, which returns its answer.
+    request: Option<AbortOnDropHandle<String>>,
+}
+
+impl Purchases {
+    /// Prepares the purchases. Each is sent with its first step.
+    pub(super) fn of(scene: &Scene) -> Self {
+        let random = || format!("{:032x}", rand::random::<u128>());
+        let value = |text: &str| HeaderValue::from_str(text).expect("hexadecimal digits");
+        // Each buyer has their own keys. So this is one purchase only if both requests are Ana's.
+        let key = random();
+        Self(scene.setup.challenge.buyers().map(|buyer| {
+            let (name, mut headers) = (random(), HeaderMap::from(&scene.setup.context()));
+            headers.insert(IDEMPOTENCY_KEY, value(&key));
+            headers.insert(BREAKPOINTS, value(&name));
+            let items = json!([{ "event_id": scene.event_id, "quantity": 1 }]);
+            Purchase {
+                name,
+                headers,
+                body: json!({ "buyer": buyer, "items": items, "card": "card_ok" }),
+                request: None,
+            }
+        }))
+    }
+
+    /// Lets the purchases run as far as the scene allows, and records how far they are.
+    pub(super) async fn advance(&mut self, state: &AppState, scene: &mut Scene) -> Result<(), Problem> {
+        for (at, purchase) in self.0.iter_mut().enumerate() {
+            if scene.columns[at].answer.is_some() {
+                continue;
+            }
+            let steps = purchase.order(state, |service| scene.orders(at, service)).await?;
+            let column = &mut scene.columns[at];
+            steps.into_iter().for_each(|step| column.reach(step));
+            match &mut purchase.request {
+                None if column.started > 0 => purchase.send(state),
+                Some(request) if request.is_finished() => {
+                    column.answer = Some(request.await.unwrap_or_else(|_| "outcome-unknown".to_owned()));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the row, the lock and the card statements.
+    pub(super) async fn observe(&self, state: &AppState, scene: &mut Scene) {
+        let [first, _] = &self.0;
+        let call = match scene.setup.challenge {
+            Challenge::SellTwice => state.inventory().peer.get(format!("/v1/events/{}/row", scene.event_id)),
+            Challenge::PayTwice => state
+                .checkout()
+                .peer
+                .post("/v1/fence/lookup")
+                .context(first.headers.clone())
+                .json(&first.body),
+        };
+        let guarded = call.timeout(TIMEOUT).send::<GuardedRow>().await.ok().map(|answer| answer.body);
+        if scene.setup.has_lock() {
+            scene.see_lock(holder(state, guarded.as_ref()).await);
+        }
+        scene.row = guarded.map(|guarded| guarded.row);
+        if scene.needs_audit() {
+            scene.statements = None;
+            if let Ok(Ok(records)) =
+                tokio::time::timeout(TIMEOUT, records::read(&state.services, &scene.event_id)).await
+            {
+                scene.statements = Statements::of(&records).map(|all| all.statements);
+                scene.see_audit(&judge(&scene.event_id, &records, Utc::now()));
+            }
+        }
+    }
+
+    /// Lets both purchases run to their end. An instance that misses this releases them when its orders expire.
+    pub(super) async fn release(self, state: &AppState) {
+        join_all(self.0.iter().map(|purchase| purchase.order(state, |_| Orders::default()))).await;
+    }
+}
+
+impl Purchase {
+    fn send(&mut self, state: &AppState) {
+        let (checkout, headers, body) =
+            (state.checkout().peer.clone(), self.headers.clone(), self.body.clone());
+        self.request = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            let call = checkout.post("/v1/purchases").context(headers).json(&body).timeout(TIME_MAX);
+            // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as any client would.
+            match call.retry_for::<IgnoredAny>(TIME_MAX).await {
+                Ok(answer) if answer.status == StatusCode::CREATED => "ticket".to_owned(),
+                Ok(_) => "pending".to_owned(),
+                Err(error) => Problem::from(error).slug.to_string(),
+            }
+        })));
+    }
+
+    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that they report.
+    async fn order(&self, state: &AppState, orders: impl Fn(&str) -> Orders) -> Result<Vec<Step>, Problem> {
+        let mut calls = Vec::new();
+        // Billing only passes the name on.
+        for service in state.services.iter().filter(|service| service.name != "billing") {
+            let mut request = Outgoing::new(Method::PUT, format!("/v1/breakpoints/{}", self.name));
+            request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
+            for instance in service.instances.iter().filter(|instance| instance.health() != Health::Down) {
+                let request = request.clone();
+                calls.push(async move { instance.send(&request, TIMEOUT).await });
+            }
+        }
+        let mut steps = Vec::new();
+        // An instance that does not respond gets the orders with the next look.
+        for response in join_all(calls).await.into_iter().flatten() {
+            if !response.status().is_success() {
+                return Err(Problem::decode(response.status(), response.headers(), response.body()));
+            }
+            steps.extend(serde_json::from_slice::<Option<Step>>(response.body()).ok().flatten());
+        }
+        Ok(steps)
+    }
+}
+
+/// Asks the leader for the holder of the row's lock. `None` without an answer.
+async fn holder(state: &AppState, row: Option<&GuardedRow>) -> Option<Option<Holder>> {
+    let request = Outgoing::get(format!("/v1/locks/{}", row?.lock));
+    let response = state.leader()?.send(&request, TIMEOUT).await.ok()?;
+    serde_json::from_slice(response.body()).ok().map(|lock: Lock| lock.holder)
+}

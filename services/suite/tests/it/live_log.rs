@@ -1,0 +1,56 @@
+//! The logs of the lock nodes and their majority, as the page gets them.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use testkit::eventually;
+
+use crate::support::AllInOne;
+use crate::support::door::send;
+
+const WITHIN: Duration = Duration::from_secs(30);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
+    let suite = AllInOne::on_sqlite().await;
+    let door = &suite.door;
+    let items = json!([{ "event_id": door.event("gala", 1).await, "quantity": 1 }]);
+    let order = json!({ "buyer": "ana", "items": items, "card": "card_ok" });
+    let purchase = send(door.purchase("key", &order)).await.is(201).body;
+    let row = send(door.request_on(door.ports().inventory[0], Method::GET, "/v1/events/gala/row")).await.body;
+
+    let logs = eventually(WITHIN, "the payment's lock on three nodes", async || {
+        let logs = door.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();
+        (logs.iter().filter(|log| log.to_string().contains("payment/…")).count() == 3).then_some(logs)
+    })
+    .await;
+    for log in logs {
+        assert!(!log.to_string().contains(purchase["id"].as_str().unwrap()), "{log}");
+        let has_token = |entry: &Value| {
+            entry["action"]["name"] == "event/gala" && entry["action"]["token"] == row["row"]["token"]
+        };
+        assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
+    }
+    let beyond = door.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
+    assert_eq!(beyond["nodes"].as_array().map(Vec::len), Some(3));
+    door.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_its_followers_has_no_majority() {
+    let suite = AllInOne::on_sqlite().await;
+    let door = &suite.door;
+    let leader = door.lock_leader().await;
+    for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
+        let isolate = door.request(Method::PUT, &format!("/v1/faults/raft.peer/{follower}"));
+        send(isolate.json(&json!({ "effect": "error=503" }))).await.is(200);
+        eventually(WITHIN, "one node less", async || {
+            let cluster = door.get("/v1/topology?fresh=true").await.body["cluster"].take();
+            (cluster["connected"] == connected && cluster["voters"] == 3).then_some(())
+        })
+        .await;
+    }
+    suite.stop().await;
+}

@@ -1,0 +1,123 @@
+//! Two purchases that the presenter runs step by step. `.ci/check-page` plays the scenes of the demo in a browser; these
+//! tests have the other orders, and services in separate processes.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use testkit::eventually;
+use ticketing_types::EventId;
+use ticketing_types::inventory::InventoryRecords;
+
+use crate::support::AllInOne;
+use crate::support::door::{Door, Reply, assert_kept, send};
+use crate::support::programs::{Programs, Wiring};
+
+const WITHIN: Duration = Duration::from_secs(60);
+
+async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
+    let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
+    send(door.request(Method::PUT, "/v1/scene").json(&setup)).await
+}
+
+async fn act(door: &Door, action: &str) -> Reply {
+    door.post("/v1/scene/actions", &json!({ "action": action })).await
+}
+
+async fn scene_when(door: &Door, what: &str, is: impl Fn(&Value) -> bool) -> Value {
+    eventually(WITHIN, what, async || Some(door.get("/v1/scene").await.body["scene"].take()).filter(&is))
+        .await
+}
+
+/// Clicks, and waits for the effect of each click: `a` and `b` step, `x` lets the lock expire, `l` loses the reply.
+async fn click(door: &Door, clicks: &str) {
+    let is_still = |column: &Value| {
+        let has_arrived = column["started"] == column["steps"].as_array().unwrap().len();
+        column["answer"].is_string() || (has_arrived && column["keep_alive"] != "stopped")
+    };
+    for click in clicks.chars() {
+        let action = match click {
+            'a' => "step-first",
+            'b' => "step-second",
+            'x' => "expire-lock",
+            _ => "lose-reply",
+        };
+        act(door, action).await.is(200);
+        scene_when(door, action, |scene| scene["columns"].as_array().unwrap().iter().all(is_still)).await;
+    }
+}
+
+async fn finish(door: &Door, clicks: &str) -> Value {
+    click(door, clicks).await;
+    scene_when(door, "the result", |scene| scene["result"].is_object()).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_steps_work_across_processes() {
+    let programs = Programs::start(Wiring::Embedded).await;
+    let door = &programs.door;
+
+    // The expired holder writes first, so its token is still the newest. Only the version stops Ben.
+    start(door, "sell-twice", "raft", "stable").await.is(200);
+    let scene = finish(door, "aaxbbabaabb").await;
+    let [ana, ben] = [0, 1].map(|at| &scene["columns"][at]);
+    assert_eq!(
+        [&ana["keep_alive"], &ana["steps"][2]["step"], &ana["answer"]],
+        ["expired", "written", "ticket"]
+    );
+    assert_eq!([&ben["steps"][2]["step"], &ben["answer"]], ["refused_change", "sold-out"]);
+    let token = &ana["steps"][0]["token"];
+    assert_eq!(scene["row"], json!({ "table": "event", "available": 0, "version": 1, "token": token }));
+
+    for (payment_key, charges) in [("fresh", 2), ("stable", 1)] {
+        start(door, "pay-twice", "raft", payment_key).await.is(200);
+        let scene = finish(door, "laaaaabbb").await;
+        assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": charges - 1 }));
+        assert_eq!(scene["statements"][0]["charges"].as_array().unwrap().len(), charges);
+    }
+    for challenge in ["sell-twice", "pay-twice"] {
+        start(door, challenge, "database", "stable").await.is(200);
+        let scene = finish(door, "aabbbbbaa").await;
+        assert_eq!(scene["columns"][0]["steps"][2]["step"], "refused_change");
+        assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": 0 }));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
+    let suite = AllInOne::on_sqlite().await;
+    let door = &suite.door;
+    act(door, "step-first").await.problem(409, "action-refused");
+    let scene = start(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
+    act(door, "expire-lock").await.problem(409, "action-refused");
+    click(door, "aa").await;
+    act(door, "step-second").await.is(200);
+    act(door, "step-second").await.problem(409, "action-refused");
+
+    start(door, "sell-twice", "none", "stable").await.is(200);
+    let audit = door.at_rest(&EventId::parse(scene["event_id"].as_str().unwrap()).unwrap(), WITHIN).await;
+    assert_kept(&audit);
+    assert_eq!(audit.sold, 1);
+
+    let vote = json!({ "voter": "a phone", "guess": true });
+    door.post("/v1/scene/votes", &vote).await.is(200);
+    click(door, "ababab").await;
+    door.post("/v1/scene/votes", &vote).await.problem(409, "vote-closed");
+    let scene = door.get("/v1/scene").await.body["scene"].take();
+    assert_eq!(scene["votes"], json!({ "yes": 1, "no": 0, "is_closed": true }));
+    // The seats stay held while the presenter talks.
+    let path = format!("/v1/audit-records/{}", scene["event_id"].as_str().unwrap());
+    let records = send(door.request_on(door.ports().inventory[0], Method::GET, &path)).await.body;
+    let InventoryRecords { event, holds, .. } = serde_json::from_value(records).unwrap();
+    assert!((holds[0].expires_at - event.created_at).num_minutes() >= 10, "{holds:?}");
+    // Both requests still wait, which must not delay the shutdown.
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shop_without_faults_has_no_scenes() {
+    let suite = AllInOne::with(|config| config.no_faults = true).await;
+    start(&suite.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
+    assert_eq!(suite.door.get("/v1/events").await.body, json!({ "events": [] }));
+    suite.stop().await;
+}
