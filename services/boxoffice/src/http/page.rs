@@ -13,28 +13,49 @@ use service_kit::{ApiQuery, Problem, input};
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
+/// Returns the row of [`FILES`] for a file under `/assets/`.
+macro_rules! asset {
+    ($media_type:expr, $name:literal) => {
+        (concat!("/assets/", $name), $media_type, include_str!(concat!("../page/", $name)))
+    };
+}
+
 /// Path, media type, content.
-const FILES: [(&str, &str, &str); 20] = [
+const FILES: &[(&str, &str, &str)] = &[
     ("/", HTML, include_str!("../page/stage.html")),
     ("/workbench", HTML, include_str!("../page/workbench.html")),
     ("/buy", HTML, include_str!("../page/buy.html")),
-    ("/assets/style.css", STYLE, include_str!("../page/style.css")),
-    ("/assets/stage.css", STYLE, include_str!("../page/stage.css")),
-    ("/assets/icon.svg", "image/svg+xml", include_str!("../page/icon.svg")),
-    ("/assets/stage.js", SCRIPT, include_str!("../page/stage.js")),
-    ("/assets/lane.js", SCRIPT, include_str!("../page/lane.js")),
-    ("/assets/hall.js", SCRIPT, include_str!("../page/hall.js")),
-    ("/assets/lab.js", SCRIPT, include_str!("../page/lab.js")),
-    ("/assets/timeline.js", SCRIPT, include_str!("../page/timeline.js")),
-    ("/assets/faults.js", SCRIPT, include_str!("../page/faults.js")),
-    ("/assets/words.js", SCRIPT, include_str!("../page/words.js")),
-    ("/assets/buy.js", SCRIPT, include_str!("../page/buy.js")),
-    ("/assets/workbench.js", SCRIPT, include_str!("../page/workbench.js")),
-    ("/assets/api.js", SCRIPT, include_str!("../page/api.js")),
-    ("/assets/dom.js", SCRIPT, include_str!("../page/dom.js")),
-    ("/assets/sale.js", SCRIPT, include_str!("../page/sale.js")),
-    ("/assets/cluster.js", SCRIPT, include_str!("../page/cluster.js")),
-    ("/assets/audit.js", SCRIPT, include_str!("../page/audit.js")),
+    asset!("image/svg+xml", "icon.svg"),
+    asset!(STYLE, "style.css"),
+    asset!(STYLE, "stage.css"),
+    asset!(STYLE, "views.css"),
+    asset!(SCRIPT, "api.js"),
+    asset!(SCRIPT, "audit.js"),
+    asset!(SCRIPT, "buy.js"),
+    asset!(SCRIPT, "cluster.js"),
+    asset!(SCRIPT, "dom.js"),
+    asset!(SCRIPT, "faults.js"),
+    asset!(SCRIPT, "hall.js"),
+    asset!(SCRIPT, "lab.js"),
+    asset!(SCRIPT, "lane.js"),
+    asset!(SCRIPT, "live.js"),
+    asset!(SCRIPT, "log-sale.js"),
+    asset!(SCRIPT, "log-window.js"),
+    asset!(SCRIPT, "log.js"),
+    asset!(SCRIPT, "money.js"),
+    asset!(SCRIPT, "rounds.js"),
+    asset!(SCRIPT, "sale.js"),
+    asset!(SCRIPT, "scene.js"),
+    asset!(SCRIPT, "stage.js"),
+    asset!(SCRIPT, "statement.js"),
+    asset!(SCRIPT, "steps.js"),
+    asset!(SCRIPT, "strategies.js"),
+    asset!(SCRIPT, "stream.js"),
+    asset!(SCRIPT, "timeline.js"),
+    asset!(SCRIPT, "view.js"),
+    asset!(SCRIPT, "vote.js"),
+    asset!(SCRIPT, "words.js"),
+    asset!(SCRIPT, "workbench.js"),
 ];
 const HTML: &str = "text/html; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
@@ -96,7 +117,7 @@ mod tests {
     #[test]
     fn the_page_asks_for_nothing_that_its_policy_forbids() {
         let served = |path: &str| FILES.iter().any(|(p, ..)| *p == path);
-        for (_, _, html) in FILES.into_iter().filter(|(_, media_type, _)| *media_type == HTML) {
+        for (_, _, html) in FILES.iter().filter(|(_, media_type, _)| *media_type == HTML) {
             assert!(!html.contains("<style") && !html.contains(" style="), "inline style");
             assert!(!html.contains("onclick") && !html.contains("<script>"), "inline script");
             for attribute in ["src=\"", "href=\"/assets"] {

@@ -2,24 +2,40 @@
 
 import { byId, make, say } from "./dom.js";
 import { isolation } from "./faults.js";
+import * as live from "./live.js";
+import { hideUnavailable } from "./strategies.js";
 import { t } from "./words.js";
 
 const HEALTH = { up: ["good", "up"], unready: ["unsure", "not ready"], down: ["bad", "down"] };
 const cards = new Map();
 
+/** Whether enough nodes are connected to grant a lock. */
+export const hasMajority = ({ connected, voters }) => 2 * connected > voters;
+
+/** Returns the CSS class of a node, and its role in words. */
+export function roleOf(status, cluster) {
+  if (!status) return ["down", t("no answer")];
+  if (status.role !== "leader") return ["", t(status.role)];
+  if (status.id !== cluster.leader) return ["down", t("old leader")];
+  return hasMajority(cluster) ? ["leader", t("leader")] : ["down", t("lone leader")];
+}
+
 /** Shows the nodes and services, and their summary in the line of states. */
 function showTopology({ services, cluster }) {
   const { leader, term, nodes } = cluster;
-  nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, leader));
+  nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, cluster));
   byId("services").replaceChildren(...services.map(serviceLine));
   const all = services.flatMap((service) => service.instances);
   const up = all.filter((instance) => instance.health === "up").length;
-  chip("leader", leader ? "good" : "bad", leader ? t("node {0} leads in term {1}", leader, term) : t("electing a leader…"));
-  chip("instances", up === all.length ? "good" : "unsure", t("{0} of {1} instances up", up, all.length));
+  // Without a majority, the list of locks cannot be read and is out of date.
+  byId("locks").hidden = !hasMajority(cluster);
+  if (!hasMajority(cluster)) chip("leader", "bad", t("no majority: {0} of {1}", cluster.connected, cluster.voters));
+  else chip("leader", leader ? "good" : "bad", leader ? t("node {0} leads in term {1}", leader, term) : t("electing a leader…"));
+  chip("instances", up === all.length ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));
 }
 
 // The cards stay, and only their texts change: a button that is replaced loses clicks and the focus.
-function showNode({ status, hosted_by: host }, id, leader) {
+function showNode({ status, hosted_by: host }, id, cluster) {
   if (!cards.has(id)) {
     const [place, role, details] = [make("small", { class: "host" }), make("span"), make("small")];
     const card = make("li", {}, make("strong", {}, t("Node {0}", id)), place, role, details, isolation(id));
@@ -27,12 +43,11 @@ function showNode({ status, hosted_by: host }, id, leader) {
     byId("nodes").append(card);
   }
   const { card, place, role, details } = cards.get(id);
-  const leads = status && status.id === leader;
-  const isDeposed = status?.role === "leader" && !leads;
-  card.className = !status || isDeposed ? "down" : leads ? "leader" : "";
+  const [look, words] = roleOf(status, cluster);
+  card.className = look;
   if (host) say(place, host === "last-ticket" ? t("with all services") : t("inside {0}", host));
   else say(place, status ? t("in its own process") : "–");
-  say(role, t(!status ? "no answer" : isDeposed ? "leader of an old term" : leads ? "leader" : status.role));
+  say(role, words);
   say(details, status ? `${t("term {0}", status.term)} · ${t("{0} waiting", status.waiters)}` : "–");
 }
 
@@ -68,16 +83,11 @@ function chip(name, look, words) {
   say(item, words);
 }
 
-/** Receives live updates: calls the function in `handlers` with the name of each message. Returns the connection. */
-export function listen(query, handlers) {
-  const source = new EventSource(`/v1/stream${query}`);
-  const all = { topology: showTopology, locks: showLocks, ...handlers };
-  for (const [name, show] of Object.entries(all)) source.addEventListener(name, ({ data }) => show(JSON.parse(data)));
-  // After an error, the browser reconnects by itself.
-  source.addEventListener("open", () => chip("stream", "good", t("live")));
-  source.addEventListener("error", () => chip("stream", "bad", t("reconnecting…")));
-  // The browser keeps a page that the user has left, with its connection. It has only six connections to one server.
-  addEventListener("pagehide", () => source.close());
-  addEventListener("pageshow", (event) => event.persisted && location.reload());
-  return source;
+/** Receives live updates: calls the function in `handlers` with the name of each message. */
+export function listen(handlers) {
+  for (const [name, show] of Object.entries({ topology: showTopology, locks: showLocks, ...handlers })) live.on(name, show);
+  live.on("open", hideUnavailable);
+  live.on("open", () => chip("stream", "good", t("live")));
+  live.on("error", () => chip("stream", "bad", t("reconnecting…")));
+  live.start();
 }

@@ -1,7 +1,9 @@
 // Makes things go wrong on purpose: switches for fault points of the services, and buttons that isolate a lock node.
 
 import { ask } from "./api.js";
-import { byId, make } from "./dom.js";
+import { byId, make, say } from "./dom.js";
+import { PAGE } from "./live.js";
+import { succeeded } from "./view.js";
 import { t } from "./words.js";
 
 const SWITCHES = [
@@ -11,6 +13,9 @@ const SWITCHES = [
   ["lock.after-commit", "delay=100ms", "Slow lock cluster: each change of a lock takes 0.1 s longer."],
 ];
 let armed = new Set();
+/** The changes that have ended, and those in progress. A reading that overlaps with one may be out of date. */
+let changes = 0;
+let changing = 0;
 
 /** Creates the switches. */
 export function start() {
@@ -29,33 +34,41 @@ export function start() {
 
 /** Reads which faults are set. */
 export async function refresh() {
+  const before = changes;
   const { ok, body } = await ask("GET", "/v1/faults");
-  if (!ok) return;
+  if (!ok || changing || changes !== before) return;
   // A rule with a scope is for one event: the sale to the room has one.
   armed = new Set(body.points.filter(({ rule }) => rule && !rule.scope).map(({ point }) => point));
   for (const box of document.querySelectorAll("#switches input")) {
     box.checked = armed.has(box.value);
     box.disabled = !body.enabled;
   }
-  for (const button of document.querySelectorAll("#nodes button")) showIsolation(button);
+  for (const button of document.querySelectorAll("button.isolation")) showIsolation(button);
   if (byId("no-faults")) byId("no-faults").hidden = body.enabled;
 }
 
-/** Sets a fault at a point, or removes it if there is no rule. */
+/** Sets a fault at a point until the page is closed, or removes it if there is no rule. Returns whether that worked. */
 export async function set(point, rule) {
-  await ask(rule ? "PUT" : "DELETE", `/v1/faults/${point}`, rule ? { body: rule } : {});
-  await refresh();
+  changing++;
+  const answer = await (rule ? ask("PUT", `/v1/faults/${point}?page=${PAGE}`, { body: rule }) : ask("DELETE", `/v1/faults/${point}`));
+  changing--;
+  changes++;
+  // Later, so that the caller's next request comes first.
+  setTimeout(refresh);
+  return succeeded(answer);
 }
+
+export const isIsolated = (node) => armed.has(`raft.peer/${node}`);
 
 /** Creates the button that isolates a lock node from the other nodes, and reconnects it. */
 export function isolation(node) {
-  const button = make("button", { type: "button", value: `raft.peer/${node}` });
+  const button = make("button", { type: "button", class: "isolation", value: `raft.peer/${node}` });
   button.addEventListener("click", () => set(button.value, !armed.has(button.value) && { effect: "error=503" }));
   showIsolation(button);
   return button;
 }
 
 function showIsolation(button) {
-  button.textContent = t(armed.has(button.value) ? "Reconnect" : "Isolate");
+  say(button, t(armed.has(button.value) ? "Reconnect" : "Isolate"));
   button.classList.toggle("primary", armed.has(button.value));
 }

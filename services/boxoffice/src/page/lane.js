@@ -2,23 +2,18 @@
 
 import { STRATEGIES } from "./api.js";
 import { make, say } from "./dom.js";
-import { Hall, NAMES_MAX } from "./hall.js";
+import { Hall } from "./hall.js";
+import { describe, lookOf } from "./rounds.js";
 import { t } from "./words.js";
 
-const PHASES = {
-  preparing: "Creating the event…",
-  burst: "{0} of {1} buyers have an answer",
-  storm: "{0} of {1} buyers have an answer",
-  resting: "Waiting for unfinished purchases…",
-  checking: "Running the audit…",
-  done: "Running the audit…",
-};
 const isStill = matchMedia("(prefers-reduced-motion: reduce)");
 
 export class Lane {
-  hall = new Hall();
   eventId = null;
   since = "";
+  /** The event that was cleared away. */
+  dismissed = null;
+  round = null;
   capacity = 0;
   sales = new Map();
   reported = 0;
@@ -26,14 +21,17 @@ export class Lane {
   isMoving = false;
 
   /** The user can choose one of these strategies. `run(lane)` is called to start a round with this strategy alone. */
-  constructor(strategies, run) {
+  constructor(strategies, isSafe, run) {
+    this.hall = new Hall(isSafe);
     const options = STRATEGIES.filter(([name]) => strategies.includes(name));
-    this.select = make("select", { "aria-label": t("Strategy") }, ...options.map(([name, words]) => make("option", { value: name }, t(words))));
+    this.select = make("select", { class: "strategies", "aria-label": t("Strategy") }, ...options.map(([name, words]) => make("option", { value: name }, t(words))));
+    // The result of one strategy must not stand under the name of another.
+    this.select.addEventListener("change", () => this.clear());
     this.button = make("button", { type: "button" }, t("Only this one"));
     this.button.addEventListener("click", () => run(this));
     this.status = make("p", { class: "status", role: "status" }, t("Not run yet."));
     this.caption = make("p", { class: "caption" });
-    this.digits = ["seats left", "sold", "oversold"].map((words) => make("dd", { "data-of": words }, "–"));
+    this.digits = ["seats", "sold", "oversold"].map((words) => make("dd", { "data-of": words }, "–"));
     const numbers = this.digits.map((digits) => make("div", {}, make("dt", {}, t(digits.dataset.of)), digits));
     this.card = make("article", { class: "card lane", "aria-label": this.strategy },
       make("header", {}, this.select, this.button), make("dl", { class: "digits" }, ...numbers), this.status, this.hall.list, this.caption);
@@ -43,14 +41,19 @@ export class Lane {
     return this.select.value;
   }
 
+  /** Removes the result. */
+  clear(capacity = 0) {
+    this.dismissed = this.eventId ?? this.dismissed;
+    this.open(null, this.strategy, capacity);
+    say(this.status, t("Not run yet."));
+  }
+
   /** Starts to show another event, with an empty hall. */
   open(eventId, strategy, capacity) {
-    if (this.eventId === eventId) return;
-    Object.assign(this, { eventId, capacity, sales: new Map(), reported: 0, shown: 0 });
+    if (eventId && this.eventId === eventId) return;
+    Object.assign(this, { eventId, capacity, sales: new Map(), reported: 0, shown: 0, round: null });
     this.select.value = strategy;
     this.card.ariaLabel = strategy;
-    this.card.classList.remove("fine");
-    this.caption.hidden = capacity <= NAMES_MAX;
     this.hall.open(capacity);
     this.move();
   }
@@ -67,17 +70,9 @@ export class Lane {
   }
 
   /** Shows the progress of a round, or its result. */
-  report({ status, progress, result, detail }, guess) {
-    this.reported = result?.sold ?? progress.outcomes["201"] ?? 0;
-    this.card.classList.toggle("fine", result?.oversold === 0);
+  report(round, guess) {
+    Object.assign(this, { round, guess, reported: round.result?.sold ?? (round.request.clicks > 1 ? 0 : round.progress.outcomes["201"] ?? 0) });
     this.move();
-    const { phase, answered, expected } = progress;
-    if (status === "running") say(this.status, t(PHASES[phase], answered, expected));
-    else if (!result) say(this.status, detail ?? status);
-    else {
-      const words = result.oversold ? t("{0} tickets for {1} seats.", result.sold, result.capacity) : t("Every ticket has its own seat.");
-      say(this.status, guess ? `${words} ${t("Your guess: {0}.", guess)}` : words);
-    }
   }
 
   /** Moves the digits and the hall, frame by frame, to what is known. */
@@ -99,13 +94,22 @@ export class Lane {
 
   show() {
     const over = Math.max(this.shown - this.capacity, 0);
-    // Without a lock, seats can stay free although more tickets are sold than there are seats.
-    const left = this.sales.size ? this.hall.free : Math.max(this.capacity - this.shown, 0);
-    [left, this.shown, over].forEach((number, at) => say(this.digits[at], String(number)));
-    this.card.classList.toggle("over", over > 0);
+    const { twice, free } = this.hall;
+    const result = this.round?.result;
+    // Two buyers can get the same seat although there are no more tickets than seats.
+    const isShared = !over && twice > 0 && lookOf(result) !== "good";
+    [this.capacity, this.shown, isShared ? twice : over].forEach((number, at) => say(this.digits[at], this.eventId ? String(number) : "–"));
+    say(this.digits[2].previousSibling, t(isShared ? "shared seats" : "oversold"));
+    this.card.dataset.look = over || isShared ? "bad" : lookOf(result);
+    if (this.round) {
+      const broken = result?.oversold ? t("More tickets than seats.") : twice ? t("Some buyers got the same seat.") : "";
+      const words = describe(this.round, t("Every ticket has its own seat."), broken);
+      say(this.status, result && this.guess ? `${words} ${t("Your guess: {0}.", this.guess)}` : words);
+    }
     this.card.classList.toggle("long", this.shown > 999);
     const { number, buyers } = this.hall.worst ?? {};
-    const names = buyers?.length > 4 ? t("{0} and {1} more", buyers.slice(0, 3).join(", "), buyers.length - 3) : buyers?.join(", ");
-    say(this.caption, buyers ? t("Seat {0} was sold {1} times: {2}", number, buyers.length, names) : "");
+    const names = buyers?.length > 3 ? t("{0} and {1} more", buyers.slice(0, 2).join(", "), buyers.length - 2) : buyers?.join(", ");
+    const worst = buyers ? t("Seat {0}: {1}", number, names) : "";
+    say(this.caption, twice && free && result?.sold >= this.capacity ? t("Seats stay empty: the writes overwrote each other.") : worst);
   }
 }

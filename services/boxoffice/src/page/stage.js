@@ -6,19 +6,26 @@ import { byId, make, say, switchTheme, refuseSeparators } from "./dom.js";
 import * as faults from "./faults.js";
 import { showLab } from "./lab.js";
 import { Lane } from "./lane.js";
+import * as log from "./log.js";
+import * as money from "./money.js";
+import { lookOf, play } from "./rounds.js";
+import * as steps from "./steps.js";
 import * as timeline from "./timeline.js";
+import { succeeded, whileShown } from "./view.js";
 import { t, translate } from "./words.js";
 
 /** These strategies can sell a seat twice. Their rounds are on the left. */
 const WEAK = ["none", "process", "raft-unfenced", "raft-early", "redis"];
 const SAFE = ["raft", "raft-global", "atomic", "optimistic", "row", "advisory", "etcd", "consul"];
-const POLL_MS = 400;
+const FAULTS_REFRESH_MS = 2000;
 const KEPT_EVENTS = 40;
-const lanes = [WEAK, SAFE].map((strategies) => new Lane(strategies, (lane) => run([lane])));
+const lanes = [WEAK, SAFE].map((strategies) => new Lane(strategies, strategies === SAFE, (lane) => run([lane])));
 const rounds = new Map();
 const sales = new Map();
+let clearedAt;
 
 const newestFirst = () => [...rounds.values()].sort((a, b) => b.started_at.localeCompare(a.started_at));
+const aboutSeats = () => newestFirst().filter((round) => !money.isDoubleClick(round));
 const laneOf = (strategy) => lanes[WEAK.includes(strategy) ? 0 : 1];
 
 // --- rounds ---
@@ -32,18 +39,19 @@ async function readRounds() {
   for (const id of rounds.keys()) if (isRunning(id) && !body.rounds.some((round) => round.id === id)) rounds.delete(id);
   for (const round of body.rounds) if (!rounds.has(round.id) || isRunning(round.id)) rounds.set(round.id, round);
   for (const lane of lanes) {
-    const newest = newestFirst().find((round) => laneOf(round.request.strategy) === lane);
+    const newest = aboutSeats().find((round) => laneOf(round.request.strategy) === lane);
     if (newest) showRound(newest);
   }
   showScores();
 }
 
 function receiveRound(round) {
+  const isNew = !rounds.has(round.id);
   rounds.set(round.id, round);
-  showRound(round);
+  if (!money.isDoubleClick(round)) showRound(round);
   showScores();
-  // The last message about the round before was missed if the next one started at once.
-  if ([...rounds.values()].some(({ id, status }) => status === "running" && id !== round.id)) readRounds();
+  // The round before, or its last message, was missed if the next one started at once.
+  if (isNew) readRounds();
 }
 
 function showRound(round) {
@@ -55,7 +63,7 @@ function showRound(round) {
 
 /** Shows an event, except if the lane shows one that began later. */
 function show(lane, eventId, strategy, capacity, since) {
-  if (lane.since > since) return;
+  if (lane.since > since || lane.dismissed === eventId) return;
   lane.since = since;
   lane.open(eventId, strategy, capacity);
   lane.add(sales.get(eventId) ?? []);
@@ -63,12 +71,13 @@ function show(lane, eventId, strategy, capacity, since) {
 }
 
 function showScores() {
-  const rows = newestFirst().map(({ request, event_id: event, status, result }) => {
+  money.show(newestFirst());
+  const rows = aboutSeats().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
     const numbers = result ? [result.sold, result.oversold, Math.round(result.purchases_per_s)] : [t(status), "", ""];
-    const audit = make("a", { href: `/workbench?event=${event}#audit` }, t("Audit"));
+    const audit = make("a", { href: `/workbench?event=${event}#audit` }, t(result?.verdict ?? "Audit"));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
-    return make("tr", { class: result?.oversold ? "alarm" : "" }, make("th", { scope: "row" }, strategy), ...cells);
+    return make("tr", { class: lookOf(result) === "bad" ? "alarm" : "" }, make("th", { scope: "row" }, strategy), ...cells);
   });
   byId("score-rows").replaceChildren(...rows);
   byId("no-score").hidden = rows.length > 0;
@@ -81,27 +90,36 @@ async function run(which) {
   setBusy(true);
   const strategies = which.map((lane) => lane.strategy);
   for (const lane of which) {
-    lane.open("", lane.strategy, Number(form.capacity.value));
+    lane.clear(Number(form.capacity.value));
     say(lane.status, t("Waiting for the other round…"));
   }
   for (const strategy of strategies) {
-    const body = { strategy, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value), retry_storm: false };
-    let answer = await ask("POST", "/v1/rounds", { body });
-    if (!answer.ok) {
-      say(laneOf(strategy).status, t(answer.words));
-      break;
-    }
-    const { id } = answer.body;
-    while (answer.body?.status === "running" || answer.status === 0) {
-      await new Promise((wake) => setTimeout(wake, POLL_MS));
-      answer = await ask("GET", `/v1/rounds/${id}`);
-    }
+    if (!succeeded(await play({ strategy, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) }))) break;
   }
+  await readRounds();
+  for (const lane of which) if (!lane.eventId) lane.clear();
   setBusy(false);
 }
 
 function setBusy(isBusy) {
   for (const button of [byId("send-both"), ...lanes.map((lane) => lane.button)]) button.disabled = isBusy;
+}
+
+/** Empties the stage when the presenter has cleared it, in this tab or in another one. */
+function receiveCleared(at) {
+  if (at && clearedAt !== undefined && at !== clearedAt) {
+    rounds.clear();
+    sales.clear();
+    for (const lane of lanes) {
+      lane.select.selectedIndex = 0;
+      lane.clear();
+    }
+    byId("send").reset();
+    log.clear();
+    showScores();
+    showPanel();
+  }
+  clearedAt = at;
 }
 
 // --- sales ---
@@ -120,7 +138,7 @@ function addSales(list) {
 }
 
 function showTimeline() {
-  if (byId("timeline").hidden) return;
+  if (byId("timeline").closest("[hidden]")) return;
   lanes.forEach((lane, at) => timeline.draw(byId(`race-${at}`), lane.sales.values()));
 }
 
@@ -128,13 +146,13 @@ function showTimeline() {
 
 /** Opens a sale for the phones. The front door takes the strategy from the event's id. */
 async function sellToRoom(strategy) {
+  if (!byId("send").reportValidity()) return;
   const id = `room-${strategy}-${freshKey()}`;
   const capacity = Number(byId("send").elements.capacity.value);
   const price = { amount_minor: 4900, currency: "EUR" };
   await faults.set("inventory.critical-section", { effect: "delay=1s", scope: id });
   const answer = await ask("POST", "/v1/events", { body: { id, name: "Last Ticket", capacity, price } });
-  if (answer.ok) showRoom(id);
-  else say(laneOf(strategy).status, answer.words);
+  if (succeeded(answer)) showRoom(id);
 }
 
 async function showRoom(id) {
@@ -154,21 +172,26 @@ function receiveLab(lab) {
 }
 
 function showPanel() {
-  const links = [...document.querySelectorAll("#tabs a")];
-  const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
-  for (const link of links) {
-    byId(link.hash.slice(1)).hidden = link !== chosen;
-    link.ariaCurrent = link === chosen;
+  for (const menu of ["#views", "#tabs"]) {
+    const links = [...document.querySelectorAll(`${menu} a`)];
+    const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
+    for (const link of links) {
+      byId(link.hash.slice(1)).hidden = link !== chosen;
+      link.ariaCurrent = link === chosen;
+    }
   }
-  if (["#cluster", "#faults"].includes(chosen.hash)) faults.refresh();
-  if (chosen.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = `/qr.svg?origin=${encodeURIComponent(location.origin)}`;
+  if (["#cluster", "#faults", "#log"].includes(location.hash)) faults.refresh();
+  if (location.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = `/qr.svg?origin=${encodeURIComponent(location.origin)}`;
   showTimeline();
 }
 
 translate();
 switchTheme();
 refuseSeparators();
-faults.start();
+for (const part of [faults, money, log, steps]) part.start();
+for (const id of ["cluster", "faults", "log"]) whileShown(byId(id), FAULTS_REFRESH_MS, faults.refresh);
+byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
+byId("lanes").addEventListener("change", showTimeline);
 byId("lanes").append(...lanes.map((lane) => lane.card));
 byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
 byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
@@ -178,4 +201,4 @@ byId("unreachable").hidden = !/^(localhost|127\.|\[::1\])/.test(location.hostnam
 addEventListener("hashchange", showPanel);
 addEventListener("resize", showTimeline);
 showPanel();
-listen("", { lab: receiveLab, round: receiveRound, sales: addSales }).addEventListener("open", readRounds);
+listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });

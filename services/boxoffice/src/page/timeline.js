@@ -25,7 +25,9 @@ function select(sales, rows) {
 
 /** Draws the time line of these sales. */
 export function draw(box, sales) {
-  const { clientWidth: width, clientHeight: height } = box;
+  // The drawing grows with the text of the page.
+  const scale = parseFloat(getComputedStyle(box).fontSize) / 16;
+  const [width, height] = [box.clientWidth / scale, box.clientHeight / scale];
   const rows = select([...sales], Math.floor((height - ROW) / ROW));
   if (!rows.length) {
     box.replaceChildren(make("p", { class: "empty" }, t("Send the buyers to see their race.")));
@@ -53,7 +55,7 @@ export function draw(box, sales) {
     if (before) race.append(shape("line", { class: "same", x1: before.x, y1: before.y, x2: read, y2: y }));
   });
   const end = shape("text", { class: "end", x: width - 10, y: height - 5 }, `${((to - from) / 1000).toFixed(1)} ms`);
-  box.replaceChildren(shape("svg", { width, height, role: "img", "aria-label": t("Time line") }, names, race, end));
+  box.replaceChildren(shape("svg", { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": t("Time line") }, names, race, end));
 }
 
 /** Shows a time line again, slowly. */

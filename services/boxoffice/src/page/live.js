@@ -1,0 +1,40 @@
+// Live updates from the front door.
+//
+// A browser has only six connections to one server. If each tab kept one for its stream, the buttons of six tabs would have
+// none. So all tabs share one stream, which ends with the last tab. The front door then removes this page's faults and scene.
+
+import { freshKey } from "./api.js";
+import { connect, disconnect } from "./stream.js";
+
+/** The name of this browser's page, for `?page=`. */
+export const PAGE = localStorage.getItem("page") ?? freshKey();
+localStorage.setItem("page", PAGE);
+
+/** @type {[string, (data: any) => void][]} */
+const handlers = [];
+
+/**
+ * Calls `handler` for each message of this name. After a reconnection, messages come again.
+ * @param {string} name
+ * @param {(data: any) => void} handler
+ */
+export function on(name, handler) {
+  handlers.push([name, handler]);
+}
+
+/** @param {import("./stream.js").Message} message */
+function deliver({ name, data }) {
+  const value = data && JSON.parse(data);
+  for (const [wanted, handler] of handlers) if (wanted === name) handler(value);
+}
+
+/** Starts to receive messages. */
+export function start() {
+  if ("SharedWorker" in window) {
+    new BroadcastChannel(PAGE).addEventListener("message", ({ data }) => deliver(data));
+    new SharedWorker("/assets/stream.js", { type: "module", name: PAGE }).addEventListener("error", () => connect(PAGE, deliver));
+  } else connect(PAGE, deliver);
+  // The browser keeps a page that the user has left, with its connection.
+  addEventListener("pagehide", disconnect);
+  addEventListener("pageshow", (event) => event.persisted && location.reload());
+}

@@ -1,0 +1,59 @@
+// The purchases behind the two buttons of the log view.
+
+import { ask, freshKey } from "./api.js";
+import { ms } from "./dom.js";
+import * as faults from "./faults.js";
+import { succeeded } from "./view.js";
+import { t } from "./words.js";
+
+/** @typedef {(sentence: string) => void} Tell */
+
+/**
+ * One purchase, which takes a lock in checkout, in inventory and in billing.
+ * @param {Tell} tell
+ */
+export async function oneBuyer(tell) {
+  const eventId = await createEvent();
+  if (eventId) tell(await buy("Ana", eventId, "raft"));
+}
+
+/**
+ * Ana buys, the leader is isolated, and Ben buys. They take only the event's lock, so that all entries fit on the screen.
+ * @param {Tell} tell
+ */
+export async function isolateLeader(tell) {
+  const eventId = await createEvent();
+  if (!eventId) return;
+  tell(await buy("Ana", eventId, "unique"));
+  // A leader appends only two entries that it cannot commit. Right after the health checks, Ben's request is one of them.
+  const topology = await ask("GET", "/v1/topology?fresh=true");
+  if (!succeeded(topology)) return;
+  const { leader } = topology.body.cluster;
+  if (!leader) return tell(t("There is no leader to isolate."));
+  if (!(await faults.set(`raft.peer/${leader}`, { effect: "error=503" }))) return;
+  const bought = buy("Ben", eventId, "unique");
+  tell(t("Then node {0} was isolated.", leader));
+  tell(await bought);
+  const audit = await ask("GET", `/v1/audit/${eventId}?wait=10s`);
+  if (succeeded(audit)) tell(t("Audit: {0}.", t(audit.body.verdict)));
+}
+
+async function createEvent() {
+  const body = { id: `gala-${freshKey().slice(0, 3)}`, name: "Gala", capacity: 100, price: { amount_minor: 4900, currency: "EUR" } };
+  return succeeded(await ask("POST", "/v1/events", { body })) ? body.id : undefined;
+}
+
+/**
+ * @param {string} buyer
+ * @param {string} eventId
+ * @param {string} chargeStrategy
+ * @returns {Promise<string>} what has happened
+ */
+async function buy(buyer, eventId, chargeStrategy) {
+  const answer = await ask("POST", "/v1/purchases", {
+    headers: { "idempotency-key": freshKey(), "lock-strategy": "raft", "charge-strategy": chargeStrategy },
+    body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
+  });
+  succeeded(answer);
+  return t(answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.", buyer, ms(answer.ms));
+}

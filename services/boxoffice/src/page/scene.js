@@ -1,0 +1,104 @@
+// A scene, as `/v1/scene` describes it, and its sentences. The stage and the phones use them.
+
+import { t } from "./words.js";
+
+/**
+ * @typedef {{ step: string, token?: number | null, available?: number, version?: number, is_used?: boolean }} Step
+ * @typedef {{ started: number, steps: Step[], keep_alive: string, loses_reply: boolean, answer: string | null }} Column
+ * @typedef {{ challenge: string, protection: string, payment_key: string }} Setup
+ *
+ * @typedef {object} Scene
+ * @property {string} event_id
+ * @property {Setup} setup
+ * @property {Column[]} columns
+ * @property {Record<string, string | number | null> | null} row
+ * @property {{ state: string, token?: number }} lock
+ * @property {import("./statement.js").Statement[] | null} statements
+ * @property {{ yes: number, no: number, is_closed: boolean }} votes
+ * @property {{ sold: number, oversold: number, double_charged: number } | null} result
+ */
+
+export const STEPS = ["lock", "read", "write", "unlock", "charge"];
+
+/** @param {Setup} setup */
+export const isAboutSeats = ({ challenge }) => challenge === "sell-twice";
+
+/** @param {Setup} setup */
+export const hasLock = ({ protection }) => protection.startsWith("raft");
+
+/** @param {Setup} setup */
+export const questionOf = (setup) => t(isAboutSeats(setup) ? "Will the seat be sold twice?" : "Will Ana pay twice?");
+
+/**
+ * Returns the audit's answer to the question, and its colour. Both are empty until the purchases have ended.
+ * @param {Scene} scene
+ * @returns {[string, string]}
+ */
+export function resultOf({ setup, result }) {
+  if (!result) return ["", ""];
+  const { sold, oversold, double_charged: extra } = result;
+  const look = oversold || extra ? "bad" : "good";
+  if (!sold) return [t("No: nothing was sold."), look];
+  if (!isAboutSeats(setup)) return [t(extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.", extra + 1), look];
+  const seat = t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once.");
+  return [extra ? `${seat} ${t("A card was charged twice.")}` : seat, look];
+}
+
+/**
+ * Returns what one step of a purchase has done, and the state of the step.
+ * @param {Setup} setup
+ * @param {Column} column
+ * @param {number} at
+ * @returns {[string, string]}
+ */
+export function describeStep(setup, column, at) {
+  const { started, steps, answer } = column;
+  if (steps[at]) return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
+  if (at < started && !answer) return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
+  if (at === STEPS.length - 1 && at < started && answer === "ticket") {
+    const retry = setup.payment_key === "fresh" ? "reply lost; sent again with a new key" : "reply lost; sent again with the same key";
+    return [t(column.loses_reply ? retry : "the card is charged"), "done"];
+  }
+  // A request that ends inside the critical section also leaves it.
+  if (answer && steps.length && STEPS[at] === "unlock") return [finished(setup, column, { step: "unlocked" }), "done"];
+  if (answer) return ["", "skipped"];
+  return [at === STEPS.length - 1 && column.loses_reply ? t("the reply will be lost") : "", at === steps.length ? "next" : "later"];
+}
+
+/**
+ * @param {Setup} setup
+ * @param {Column} column
+ * @param {Step} step
+ * @returns {string}
+ */
+function finished(setup, column, { step, token, available, version, is_used: isUsed }) {
+  const hasExpired = column.keep_alive === "expired";
+  switch (step) {
+    case "locked":
+      return token ? t(hasExpired ? "token {0}, expired" : "token {0}", token) : t("takes no lock");
+    case "read_stock":
+      return `available = ${available}, version\u00a0=\u00a0${version}`;
+    case "read_key":
+      return t(setup.protection === "database" ? "needs no read" : isUsed ? "the key has a purchase" : "the key is new");
+    case "written":
+      return t(isAboutSeats(setup) ? "takes the seat" : "saves a purchase");
+    case "refused_token":
+      return t("refused: the token is too old");
+    case "refused_change":
+      return t(setup.protection === "raft" ? "refused: the version has changed" : "refused: the row has changed");
+    default:
+      return t(hasLock(setup) && !hasExpired ? "releases the lock" : "nothing to release");
+  }
+}
+
+/**
+ * Returns the answer that the buyer got.
+ * @param {Column} column
+ * @returns {string}
+ */
+export function describeAnswer({ answer, started }) {
+  if (answer === "ticket") return t(started === STEPS.length ? "Gets a ticket" : "Gets the same ticket");
+  if (answer === "sold-out") return t("Sold out");
+  if (answer === "purchase-in-progress") return t("Already in progress");
+  return answer ?? "";
+}

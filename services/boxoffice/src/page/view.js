@@ -1,0 +1,68 @@
+// What the views of the stage have in common: elements, errors, and work that runs only while a view is shown.
+
+import { say } from "./dom.js";
+import { t } from "./words.js";
+
+/**
+ * Returns an element that the HTML must have.
+ * @param {string} selector
+ * @param {ParentNode} [parent]
+ * @returns {HTMLElement}
+ */
+export function find(selector, parent = document) {
+  const element = parent.querySelector(selector);
+  if (element instanceof HTMLElement) return element;
+  throw new Error(`the page has no ${selector}`);
+}
+
+/**
+ * Shows why a request has failed, or removes the last error if it has succeeded. Returns whether it has.
+ * @param {{ ok: boolean, words: string }} answer
+ */
+export function succeeded({ ok, words }) {
+  say(find("#notice"), ok ? "" : t(words));
+  return ok;
+}
+
+/**
+ * Marks a button as usable or not. Unlike `disabled`, this keeps the focus of the keyboard on it.
+ * @param {HTMLElement} button
+ * @param {boolean} isEnabled
+ */
+export function enable(button, isEnabled) {
+  button.ariaDisabled = String(!isEnabled);
+}
+
+/**
+ * @param {HTMLElement} button
+ * @param {() => void} action is called if the button is usable
+ */
+export function onPress(button, action) {
+  button.addEventListener("click", () => button.ariaDisabled === "true" || action());
+}
+
+/**
+ * Replaces the children of an element, if the new ones are different.
+ * @param {HTMLElement} parent
+ * @param {Node[]} children
+ */
+export function fill(parent, children) {
+  const isSame = children.length === parent.childNodes.length && children.every((child, at) => child.isEqualNode(parent.childNodes[at]));
+  if (!isSame) parent.replaceChildren(...children);
+}
+
+/** @param {number} ms */
+export const sleep = (ms) => new Promise((wake) => setTimeout(wake, ms));
+
+/**
+ * Repeats `work` whenever the element is on the screen.
+ * @param {HTMLElement} element
+ * @param {number} pauseMs
+ * @param {() => Promise<unknown>} work
+ */
+export async function whileShown(element, pauseMs, work) {
+  for (;;) {
+    if (!document.hidden && !element.closest("[hidden]")) await work().catch(reportError);
+    await sleep(pauseMs);
+  }
+}
