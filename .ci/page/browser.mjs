@@ -1,0 +1,64 @@
+// Opens the page in Chromium, and uses it as a person would.
+
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import { Shop, WITHIN_MS, eventually } from "./shop.mjs";
+
+const { chromium } = createRequire(new URL("../../target/page-tools/", import.meta.url))("playwright-core");
+
+export const PROJECTOR = { width: 1280, height: 720 };
+export const PHONE = { width: 390, height: 844 };
+
+/** Runs `work` with a new shop and a new browser. Fails if a page has thrown an error or has called another host. */
+export async function withShop(work) {
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--no-proxy-server"] });
+  const problems = [];
+  let shop;
+
+  /** Opens a page on a device of its own. */
+  async function visit(path, options) {
+    const context = await browser.newContext({ viewport: PROJECTOR, locale: "en-US", baseURL: shop.url, reducedMotion: "reduce", ...options });
+    context.setDefaultTimeout(WITHIN_MS);
+    context.on("weberror", (error) => problems.push(error.error().stack));
+    context.on("console", (message) => message.text().includes("Content Security Policy") && problems.push(message.text()));
+    context.on("request", (request) => /^(data|blob):/.test(request.url()) || request.url().startsWith(shop.url) || problems.push(request.url()));
+    const page = await context.newPage();
+    await page.goto(path);
+    return page;
+  }
+
+  /** Opens the stage with the presenter's link. */
+  async function present(options) {
+    const page = await visit(`/#token=${shop.token}`, options);
+    await shows(page, "#chip-leader", /leads/);
+    return page;
+  }
+
+  try {
+    shop = await Shop.start();
+    await work({ shop, visit, present });
+  } finally {
+    await browser.close();
+    await shop?.stop();
+    assert.deepEqual(problems, []);
+  }
+}
+
+/** Waits until the visible elements have these texts. A string or a pattern stands for all of them, joined by "|". */
+export function shows(page, selector, expected) {
+  return eventually(async () => {
+    const text = (await page.locator(selector).filter({ visible: true }).allTextContents()).join("|");
+    if (expected instanceof RegExp) assert.match(text, expected);
+    else assert.equal(text, [expected].flat().join("|"));
+  });
+}
+
+export const button = (scope, name) => scope.getByRole("button", { name, exact: true });
+export const press = (scope, name) => button(scope, name).click();
+export const openTab = (page, name) => page.getByRole("link", { name, exact: true }).click();
+
+/** Presses a button that starts rounds, and waits for their end. */
+export async function sendBuyers(scope, name = "Send the buyers") {
+  await press(scope, name);
+  await eventually(async () => assert(await button(scope, name).isEnabled()));
+}

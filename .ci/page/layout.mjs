@@ -1,0 +1,57 @@
+// Finds text that is cut off, touches other text, or is hard to read.
+
+import assert from "node:assert/strict";
+import { PHONE, PROJECTOR } from "./browser.mjs";
+
+const SIZES = [{ width: 1024, height: 768 }, { width: 1920, height: 1080 }, PHONE, PROJECTOR];
+
+/** Checks the page in these sizes, and leaves it in the last one. */
+export async function checkLayout(page, name, sizes = SIZES) {
+  const faults = [];
+  for (const size of sizes) {
+    await page.setViewportSize(size);
+    faults.push(...(await page.evaluate(findFaults)).map((fault) => `${size.width}: ${fault}`));
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${size.width}.png`, fullPage: true });
+  }
+  assert.deepEqual([...new Set(faults)], [], `${name}: ${[...new Set(faults)].join("\n")}`);
+}
+
+/** Runs in the page. */
+function findFaults() {
+  const [faults, lines, root] = [[], [], document.documentElement];
+  if (root.scrollWidth > innerWidth || (innerWidth >= 1024 && root.scrollHeight > innerHeight)) faults.push("the page must be scrolled");
+
+  const part = (c) => (c <= 10 ? c / 3294 : ((c / 255 + 0.055) / 1.055) ** 2.4);
+  const light = (color) => [0.2126, 0.7152, 0.0722].reduce((sum, weight, at) => sum + weight * part(color.match(/[\d.]+/g)[at]), 0.05);
+  // Other backgrounds than "rgb(…)" are transparent, or nearly.
+  const boxOf = (element) => (getComputedStyle(element).backgroundColor.startsWith("rgb(") ? element : boxOf(element.parentElement));
+
+  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    const { data, parentElement: element } = texts.currentNode;
+    // Older scores scroll.
+    if (!data.trim() || !element.checkVisibility() || element.closest(".sr, svg, option, #score-rows tr:nth-child(n + 4)")) continue;
+    const [style, box, range] = [getComputedStyle(element), boxOf(element), new Range()];
+    const [ink, paper, size] = [light(style.color), light(getComputedStyle(box).backgroundColor), parseFloat(style.fontSize)];
+    if (Math.max(ink, paper) / Math.min(ink, paper) < 4.5) faults.push(`"${data}" is faint`);
+    if (size < innerWidth / 100) faults.push(`"${data}" is small`);
+    range.selectNode(texts.currentNode);
+    for (const { left, right, y, height } of range.getClientRects()) {
+      // The letters fill only the middle of their line.
+      const line = { data, element, left, right, top: y + height / 2 - 0.4 * size, bottom: y + height / 2 + 0.4 * size };
+      for (const frame of [box, element.closest(".card") ?? box].map((outer) => outer.getBoundingClientRect())) {
+        if (left < frame.left - 1 || right > frame.right + 1 || line.top < frame.top || line.bottom > frame.bottom) faults.push(`"${data}" is cut off`);
+      }
+      // On a phone, the footer lies above the page.
+      if (innerWidth >= 1024 || !element.closest("footer")) lines.push(line);
+    }
+  }
+  lines.forEach((a, at) => {
+    for (const b of lines.slice(at + 1)) {
+      const isOneText = a.element.contains(b.element) || b.element.contains(a.element);
+      const gap = a.element.matches("dd") ? 12 : 2;
+      if (!isOneText && a.left < b.right + gap && b.left < a.right + gap && a.top < b.bottom && b.top < a.bottom) faults.push(`"${a.data}" touches "${b.data}"`);
+    }
+  });
+  return faults;
+}

@@ -1,0 +1,101 @@
+// Starts a shop with empty databases, and calls it as the presenter.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { randomInt, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+export const WITHIN_MS = 60_000;
+const PORTS = { "port": 1, "checkout-ports": 2, "inventory-ports": 2, "billing-ports": 2, "gateway-port": 1, "lock-client-ports": 3, "lock-peer-ports": 3 };
+
+/** Repeats `look` until it does not throw, and returns its result. */
+export async function eventually(look) {
+  for (const end = Date.now() + WITHIN_MS; ; await sleep(100)) {
+    try {
+      return await look();
+    } catch (error) {
+      if (Date.now() > end) throw error;
+    }
+  }
+}
+
+/** Takes a port below those of outgoing connections. */
+async function reservePort() {
+  const server = createServer().listen(randomInt(10_000, 32_000), "127.0.0.1");
+  return once(server, "listening").then(() => server, reservePort);
+}
+
+for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+
+export class Shop {
+  token = randomUUID();
+  folder = mkdtempSync(join(tmpdir(), "check-page-"));
+  flags = ["--data-dir", this.folder];
+
+  static async start() {
+    const [shop, reserved] = [new Shop(), []];
+    for (const [flag, count] of Object.entries(PORTS)) {
+      const servers = await Promise.all(Array.from({ length: count }, reservePort));
+      shop.flags.push(`--${flag}`, servers.map((server) => server.address().port).join());
+      reserved.push(...servers);
+    }
+    shop.url = `http://127.0.0.1:${reserved[0].address().port}`;
+    await Promise.all(reserved.map((server) => once(server.close(), "close")));
+    process.once("exit", () => {
+      shop.program.kill("SIGKILL");
+      rmSync(shop.folder, { recursive: true, force: true, maxRetries: 5 });
+    });
+    await shop.run();
+    return shop;
+  }
+
+  /** The environment has only the token: a variable such as DATABASE_URL would lead to another shop's data. */
+  spawn(...args) {
+    const env = { PRESENTER_TOKEN: this.token, RUST_LOG: "error" };
+    // Linux shares the processor between sessions, and each browser has one. Without its own, a shop can miss keep-alives.
+    return spawn(process.env.LAST_TICKET, args, { env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
+  }
+
+  async run() {
+    this.program = this.spawn(...this.flags);
+    this.ended = once(this.program, "close");
+    let output = "";
+    const ready = new Promise((resolve) => {
+      for (const stream of [this.program.stdout, this.program.stderr]) stream.on("data", (data) => /ready http/.test((output += data)) && resolve(true));
+    });
+    if ((await Promise.race([ready, this.ended, sleep(WITHIN_MS, false, { ref: false })])) === true) return;
+    this.program.kill("SIGKILL");
+    assert.fail(`the shop did not start: ${output}`);
+  }
+
+  async stop() {
+    this.program.kill();
+    await this.ended;
+  }
+
+  async call(method, path, body, headers) {
+    const response = await fetch(this.url + path, {
+      method,
+      headers: { "authorization": `Bearer ${this.token}`, "content-type": "application/json", ...headers },
+      body: body && JSON.stringify(body),
+    });
+    const text = await response.text();
+    assert(response.ok, `${method} ${path}: ${text}`);
+    return text && JSON.parse(text);
+  }
+
+  get = (path) => this.call("GET", path);
+  audit = (eventId) => this.get(`/v1/audit/${eventId}?wait=30s`);
+  rounds = async () => (await this.get("/v1/rounds")).rounds;
+  scene = async () => (await this.get("/v1/scene")).scene;
+  newestEvent = async () => (await this.get("/v1/events?limit=1")).events[0].id;
+  armed = async () => (await this.get("/v1/faults")).points.filter(({ armed }) => armed).map(({ point }) => point);
+  createEvent = (id, capacity) => this.call("POST", "/v1/events", { id, name: id, capacity, price: { amount_minor: 4900, currency: "EUR" } });
+  buy = (eventId, card = "card_ok", headers = {}) =>
+    this.call("POST", "/v1/purchases", { buyer: "Zoe", items: [{ event_id: eventId, quantity: 1 }], card }, { "idempotency-key": randomUUID(), ...headers });
+}

@@ -1,0 +1,172 @@
+// What a presenter may do beside the demo: the page stays true, and leaves nothing behind.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import test from "node:test";
+import { checkLane } from "./audited.mjs";
+import { PHONE, button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { checkLayout } from "./layout.mjs";
+import { eventually } from "./shop.mjs";
+
+test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
+  const page = await present();
+  const isArmed = (points) => eventually(async () => assert.deepEqual(await shop.armed(), points));
+
+  await t.test("only strategies with a server are offered", async () => {
+    const offered = () => page.locator(".lane option:not([hidden])").evaluateAll((options) => options.map(({ value }) => value).join(" "));
+    await eventually(async () => assert.equal(await offered(), "none process raft-unfenced raft-early raft atomic optimistic raft-global"));
+  });
+
+  await t.test("under every switch, 10 buyers of 10 seats get the audit's verdict", async () => {
+    await page.getByLabel("Buyers").fill("10");
+    await openTab(page, "Faults");
+    const boxes = await page.locator("#switches input").all();
+    assert.equal(boxes.length, 4);
+    for (const box of boxes) {
+      await box.check();
+      await isArmed([await box.getAttribute("value")]);
+      await sendBuyers(page);
+      const { oversold, verdict } = await checkLane(shop, page, "none");
+      if (box === boxes[0]) assert.deepEqual([oversold, verdict], [0, "fail"]);
+      assert.equal((await checkLane(shop, page, "raft")).verdict, "pass");
+      await box.uncheck();
+      await isArmed([]);
+    }
+    await checkLayout(page, "faults");
+  });
+
+  await t.test("another strategy does not label the old result, and a shell's round appears", async () => {
+    await page.locator(".lane select").last().selectOption("optimistic");
+    await shows(page, ".lane[aria-label=optimistic] :is(dd, li)", ["–", "–", "–"]);
+    await shop.call("POST", "/v1/rounds", { strategy: "atomic", capacity: 5, buyers: 8, retry_storm: false });
+    await shows(page, ".lane[aria-label=atomic] .status", /own seat/);
+    await checkLane(shop, page, "atomic");
+  });
+
+  await t.test("a leader without followers has no majority", async () => {
+    await openTab(page, "Lock cluster");
+    const followers = await page.locator("#nodes li:not(.leader) button").evaluateAll((all) => all.map(({ value }) => `#nodes [value="${value}"]`));
+    for (const follower of followers) await page.click(follower);
+    await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
+    await checkLayout(page, "cluster");
+    await openTab(page, "Log");
+    await shows(page, "#majority", "no majority: 1 of 3");
+    await press(page, "One buyer");
+    await shows(page, "#log-story", /Ana had no ticket/);
+    await checkLayout(page, "no-majority");
+    await press(page, "Clear");
+    await shows(page, "#majority", "majority: 3 of 3");
+  });
+
+  await t.test("a cleared stage stays empty after a reload", async () => {
+    await page.goto("/");
+    await shows(page, "#chip-leader", /leads/);
+    await shows(page, ".lane dd, #score-rows tr", Array(6).fill("–"));
+  });
+
+  await t.test("buttons work with seven tabs", async () => {
+    const tabs = [];
+    for (const path of ["/", "/", "/#money", "/#log", "/#steps", "/workbench"]) {
+      tabs.push(await page.context().newPage());
+      await tabs.at(-1).goto(path);
+      await shows(tabs.at(-1), "#chip-stream", "live");
+    }
+    await page.getByLabel("Buyers").fill("3");
+    await sendBuyers(page);
+    for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
+    for (const tab of tabs) await tab.close();
+  });
+
+  await t.test("a lab in a terminal appears, and does not take over another address", async () => {
+    await shop.call("PUT", "/v1/lab", { title: "<b>Lab</b>", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] });
+    await shows(page, "#lab :is(h2, li)", ["<b>Lab</b>", "1. Ana", "2. Ben"]);
+    assert.deepEqual(await once(shop.spawn("lab", "6", "--no-pause", "--target", shop.url), "exit"), [0, null]);
+    await shows(page, "#lab td", /2 × 49.00 EUR/);
+    await checkLayout(page, "lab");
+    await openTab(page, "Money");
+    await page.reload();
+    await shows(page, "#views :is([aria-current=true], [href='#lab'])", ["Money", "Lab"]);
+  });
+
+  await t.test("the code, the colours and the language have switches", async () => {
+    await openTab(page, "Seats");
+    await openTab(page, "Phones");
+    await press(page, "Show a large code");
+    await page.waitForFunction(() => document.querySelector("#large-code:popover-open")?.naturalWidth > 0);
+    await page.keyboard.press("Escape");
+    await press(page, "Switch between light and dark");
+    assert.equal(await page.evaluate(() => getComputedStyle(document.documentElement).colorScheme), "dark");
+    await openTab(page, "ES");
+    for (const tab of ["Fallos", "Clúster de bloqueo"]) {
+      await openTab(page, tab);
+      await checkLayout(page, tab.slice(0, 2));
+    }
+    await openTab(page, "EN");
+    await shows(page, "#tabs [aria-current=true]", "Lock cluster");
+  });
+
+  await t.test("a phone follows the stock and its purchase, also after a reload", async () => {
+    await shop.createEvent("room-raft-1", 1);
+    const phone = await visit("/buy", { viewport: PHONE });
+    await phone.getByLabel("Your name").fill("Ana");
+    // The seat stays reserved until the bank can decline the card.
+    await shop.call("PUT", "/v1/faults/gateway.before-charge", { effect: "error=503" });
+    const declined = assert.rejects(shop.buy("room-raft-1", "card_declined"), /payment-declined/);
+    await shows(phone, "#answer", /All seats are reserved/);
+    await shop.call("DELETE", "/v1/faults/gateway.before-charge");
+    await declined;
+    await press(phone, "Buy a ticket");
+    for (let reload = 0; reload < 2; reload++) {
+      await phone.reload();
+      await shows(phone, "#sale, #answer", ["Seats: 1. Sold: 1.", "You have seat 1."]);
+    }
+    const { id } = await phone.evaluate(() => JSON.parse(localStorage.getItem("order room-raft-1")));
+    await shop.call("POST", `/v1/purchases/${id}/cancel`);
+    await shows(phone, "#answer", "Your purchase was cancelled.");
+    await phone.evaluate(() => localStorage.clear());
+    await phone.reload();
+    await shows(phone, "#answer, #buy", "Sold out. You have paid nothing.");
+    await phone.close();
+  });
+
+  await t.test("the page says when the shop has stopped, and continues when it is back", async () => {
+    await shop.stop();
+    await shows(page, "#chips li", "reconnecting…");
+    await shop.run();
+    await shows(page, "#chips li", /live.*leads/);
+  });
+
+  await t.test("a closed page leaves no request waiting and no fault set", async () => {
+    await shop.call("PUT", "/v1/faults/billing.after-capture", { effect: "delay=1ms" });
+    await page.locator("#nodes li:not(.leader) button").first().click();
+    await openTab(page, "Faults");
+    for (const box of await page.locator("#switches input").all()) await box.check();
+    await openTab(page, "Step by step");
+    await page.selectOption("[name=protection]", "raft");
+    await button(page, "Step Ana").focus();
+    for (const done of ["lock", "lock|read"]) {
+      await page.keyboard.press("Enter");
+      await shows(page, ".actor .done b", done);
+    }
+    await press(page, "Step Ben");
+    await shows(page, ".running span", "waits for the lock…");
+    await page.reload();
+    await shows(page, ".running span", "waits for the lock…");
+    const { event_id: eventId } = await shop.scene();
+    assert.equal((await shop.armed()).length, 6);
+
+    // The page of another device does not keep them, and a fault that was set from a shell stays.
+    const visitor = await visit("/#steps");
+    await page.close();
+    await isArmed(["billing.after-capture"]);
+    await shows(visitor, "#result", /No scene is running/);
+    const { purchases, sold, verdict } = await shop.audit(eventId);
+    assert.deepEqual([purchases.pending, sold, verdict], [0, 1, "pass"]);
+    await eventually(async () => assert.deepEqual((await shop.get("/v1/locks")).locks, []));
+
+    await press(visitor, "Step Ana");
+    await shows(visitor, "#notice", /presenter/);
+    await checkLayout(visitor, "error");
+    assert.equal(await shop.scene(), null);
+  });
+}));

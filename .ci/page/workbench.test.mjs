@@ -1,0 +1,71 @@
+// The workbench, and the examples of the API's page.
+
+import assert from "node:assert/strict";
+import test from "node:test";
+import { press, sendBuyers, shows, withShop } from "./browser.mjs";
+
+/** What is typed, the currency, and the amount in minor units or a part of the refusal. */
+const IN_BOTH = [["49.90", "EUR", 4990], [" 49,9 ", "EUR", 4990], ["1,200.50", "USD", 120050], ["1.200,50", "EUR", 120050], ["1 200", "JPY", 1200], ["0,500", "KWD", 500]];
+const PRICES = {
+  es: [["1.200", "EUR", 120000], ["1,200", "KWD", 1200], ["1,200", "USD", /dos maneras/], ["9,5", "JPY", /0 decimales/], ["-1", "EUR", /0 o más/]],
+  en: [["1,200", "USD", 120000], ["1.200", "KWD", 1200], ["1.200", "EUR", /two ways/], ["1,200", "KWD", /two ways/], ["0.005", "EUR", /2 decimal places/],
+    [" ", "EUR", /0 or more/], ["0x10", "EUR", /0 or more/], ["1,20,0", "EUR", /0 or more/], ["9".repeat(17), "EUR", /too high/]],
+};
+
+test("the workbench", (t) => withShop(async ({ shop, present }) => {
+  const page = await present();
+
+  await t.test("a score leads to its audit, and the stock follows a purchase", async () => {
+    await page.getByLabel("Buyers").fill("2");
+    await sendBuyers(page);
+    await page.locator("#score-rows a").first().click();
+    await shows(page, "#stock-sold, #audit-verdict", [2, "pass"]);
+    await shows(page, "#nodes strong", ["Node 1", "Node 2", "Node 3"]);
+    await press(page, "Send 3 at once");
+    await shows(page, "#stock-sold", 3);
+  });
+
+  for (const [language, prices] of Object.entries(PRICES)) {
+    await t.test(`prices as people type them: ${language}`, async () => {
+      await page.goto(`/workbench?lang=${language}`);
+      const field = (name) => page.locator(`#create [name=${name}]`);
+      const refusal = (name) => field(name).evaluate((input) => input.validationMessage);
+      for (const [at, [price, currency, expected]] of [...IN_BOTH, ...prices].entries()) {
+        const name = `Price ${language} ${at}`;
+        await page.locator("#create-box").evaluate((box) => { box.open = true; });
+        await field("name").fill(name);
+        await field("currency").selectOption(currency);
+        await field("price").fill(price);
+        await page.keyboard.press("Enter");
+        if (expected instanceof RegExp) assert.match(await refusal("price"), expected);
+        else await field("name").waitFor({ state: "hidden" });
+        const event = (await shop.get("/v1/events")).events.find((event) => event.name === name);
+        assert.equal(event?.price.amount_minor, expected instanceof RegExp ? undefined : expected, price);
+      }
+      await field("capacity").fill("1.000");
+      assert.match(await refusal("capacity"), /1000/);
+    });
+  }
+
+  await t.test("every Execute of /docs/ works, from the top", async () => {
+    await page.goto("/docs/");
+    await shows(page, ".opblock-tag > a", /^events\|purchases/);
+    await page.click("button.authorize");
+    await page.fill(".modal-ux input", shop.token);
+    await page.click(".modal-ux button.authorize");
+    await page.click(".modal-ux .close-modal");
+    for (const operation of await page.locator(".opblock").all()) {
+      const click = (selector) => operation.locator(selector).dispatchEvent("click");
+      await click(".opblock-summary-control");
+      await operation.locator(".responses-table").waitFor();
+      await click(".execute");
+      const status = await operation.locator(".live-responses-table tbody .response-col_status").textContent();
+      assert.match(status, /^20\d$/, await operation.getAttribute("id"));
+      await click(".opblock-summary-control");
+    }
+    await page.goto("/docs/services/");
+    await page.locator(".opblock-summary-control").first().click();
+    await page.locator(".responses-table").waitFor();
+    assert.equal(await page.locator(".execute, .try-out__btn").count(), 0);
+  });
+}));
