@@ -51,8 +51,9 @@ test("the workbench", (t) => withShop(async ({ shop, present }) => {
     await page.goto("/docs/");
     await shows(page, ".opblock-tag > a", /^events\|purchases/);
     await page.click("button.authorize");
-    await page.fill(".modal-ux input", shop.token);
-    await page.click(".modal-ux button.authorize");
+    const scheme = page.locator(".auth-container", { has: page.locator("h4", { hasText: /^presenter\s/ }) });
+    await scheme.locator("input").fill(shop.token);
+    await scheme.locator("button.authorize").click();
     await page.click(".modal-ux .close-modal");
     for (const operation of await page.locator(".opblock").all()) {
       const click = (selector) => operation.locator(selector).dispatchEvent("click");
@@ -60,7 +61,9 @@ test("the workbench", (t) => withShop(async ({ shop, present }) => {
       await operation.locator(".responses-table").waitFor();
       await click(".execute");
       const status = await operation.locator(".live-responses-table tbody .response-col_status").textContent();
-      assert.match(status, /^20\d$/, await operation.getAttribute("id"));
+      const id = await operation.getAttribute("id");
+      // This shop has printed no link to sign in with.
+      assert.match(status, id.endsWith("sign_in") ? /^401$/ : /^20\d$/, id);
       await click(".opblock-summary-control");
     }
     await page.goto("/docs/services/");
