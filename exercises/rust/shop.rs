@@ -5,7 +5,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-pub use With::{Tickets, Token, Version};
+pub use self::With::{Tickets, Token, Version};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Stock {

@@ -117,10 +117,10 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         hint: [
             "When Ana writes, the stock has not yet seen Ben's token. Then Ben writes a number that comes \
              from an old read. Either send the version that you read with `write`, or send your token with \
-             `read` too.",
+             `read` too, in the same way as with `write`.",
             "Cuando Ana escribe, el inventario aún no ha visto el token de Ben. Luego Ben escribe un número \
              que viene de una lectura antigua. Envía con `write` la versión que leíste, o envía tu token \
-             también con `read`.",
+             también con `read`, igual que con `write`.",
         ],
         starter: code!("04-writes-first"),
         solution: code!("04-writes-first-solution"),

@@ -34,6 +34,8 @@ pub(crate) struct Verdict {
 pub(crate) struct Failure {
     pub(crate) wrong: Wrong,
     pub(crate) steps: Vec<(Who, Step)>,
+    /// Whether this is the additional order, with a seat for each buyer.
+    pub(crate) has_two_seats: bool,
     /// The calls of a deadlock.
     pub(crate) waiting: Vec<(Who, Call)>,
     pub(crate) random_names: Vec<Name>,
@@ -178,7 +180,8 @@ impl<'a> Judge<'a> {
             }
         }
         let Some(wrong) = wrong.or(order.shop.wrong_at_end()) else { return Ok(None) };
-        Ok(Some(failure(order, wrong, copies).await))
+        let has_two_seats = !self.exercise.goal.is_payment();
+        Ok(Some(Failure { has_two_seats, ..failure(order, wrong, copies).await }))
     }
 
     async fn start(&self, who: Who) -> Result<Running, Error> {
@@ -240,7 +243,7 @@ async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>) -> Failur
     }
     let random_names = copies.iter().flat_map(Running::random_names).collect();
     let outputs = copies.iter_mut().map(|copy| (copy.who, copy.output())).collect();
-    Failure { wrong, steps: order.steps, waiting, random_names, outputs }
+    Failure { wrong, steps: order.steps, has_two_seats: false, waiting, random_names, outputs }
 }
 
 fn blame(copy: &mut Running, steps: &[(Who, Step)], problem: Problem) -> Error {

@@ -60,8 +60,8 @@ impl Report<'_> {
                 let file = self.exercise.file;
                 tr!(
                     lang,
-                    "cannot start {name:?}: {reason}.\nWrite the command without quotes, like `-- python3 {file}.py` or `-- ./program`.",
-                    "no se puede iniciar {name:?}: {reason}.\nEscribe el comando sin comillas, como `-- python3 {file}.py` o `-- ./programa`."
+                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py` or `-- ./program`.",
+                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py` o `-- ./programa`."
                 )
             }
             Error::TooLarge => tr!(
@@ -101,16 +101,26 @@ impl Report<'_> {
         )
     }
 
-    fn failure(&self, Failure { wrong, steps, waiting, random_names, .. }: &Failure) -> String {
+    fn failure(
+        &self,
+        Failure { wrong, steps, has_two_seats, waiting, random_names, .. }: &Failure,
+    ) -> String {
         let (lang, wrong) = (self.lang, self.wrong(*wrong));
         if steps.is_empty() {
             return tr!(
                 lang,
-                "{wrong}. The program ended without a call to $SHOP_URL.",
-                "{wrong}. El programa terminó sin llamar a $SHOP_URL."
+                "{wrong}. The program ended without a call to the shop.",
+                "{wrong}. El programa terminó sin llamar a la tienda."
             );
         }
         let table = Narrator::new(self.exercise.goal, lang, random_names).table(steps, waiting);
+        if *has_two_seats {
+            return tr!(
+                lang,
+                "{wrong}. The program works for the last seat, but must also work for 2 seats:\n{table}",
+                "{wrong}. El programa funciona con el último asiento, pero también debe funcionar con 2:\n{table}"
+            );
+        }
         tr!(
             lang,
             "{wrong}. The shortest order that shows it:\n{table}",
@@ -150,7 +160,9 @@ impl Report<'_> {
                 ),
             ),
             Wrong::ChargedTwice { buyer } => about(buyer, tr!(lang, "was charged twice", "pagó dos veces")),
-            Wrong::NotCharged { buyer } => about(buyer, tr!(lang, "was never charged", "nunca pagó")),
+            Wrong::NotCharged { buyer } => {
+                about(buyer, tr!(lang, "was never charged", "no tiene ningún cobro"))
+            }
             Wrong::NotRecorded { buyer } => about(
                 buyer,
                 tr!(lang, "was charged, but no payment is recorded", "pagó, pero el pago no está registrado"),
@@ -177,10 +189,10 @@ impl Report<'_> {
         };
         let text = tr!(
             lang,
-            "Orders tried: {orders}. Bounds: 2 copies; {faults}; a loop that polls is interrupted in its first turns \
-             only, and runs at most {REPEATS_MAX} times.",
-            "Órdenes probados: {orders}. Límites: 2 copias; {faults}; un bucle de espera solo se interrumpe en sus \
-             primeras vueltas, y da {REPEATS_MAX} como máximo."
+            "Orders tried: {orders}. Bounds: 2 copies; {faults}; a call that is repeated in a loop is followed \
+             up to {REPEATS_MAX} times, and reordered only the first times.",
+            "Órdenes probados: {orders}. Límites: 2 copias; {faults}; una llamada que se repite en un bucle se \
+             sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras."
         );
         textwrap::fill(&text, TEXT_WIDTH)
     }
@@ -191,8 +203,8 @@ impl Report<'_> {
             Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
                 (Some(code), _) => tr!(
                     lang,
-                    "ended with status {code}.\nFix the error. If it only got no ticket, end with 0.",
-                    "terminó con el código {code}.\nCorrige el error. Si solo se quedó sin boleto, termina con 0."
+                    "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
+                    "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
                 ),
                 (None, signal) => {
                     tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")

@@ -89,6 +89,8 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
     let wrong =
         [("only_ana", "only 1 ticket for 2 seats", 2), ("locked gala writes_zero", "the stock ends at 0", 7)];
     check(1, &wrong, &[]);
+    let Some(folder) = Folder::with_python() else { return };
+    folder.run("1 -- python3 attempts.py only_ana").shows(1, "must also work for 2 seats");
 }
 
 #[test]
