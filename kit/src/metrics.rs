@@ -6,12 +6,17 @@
 use std::{
     fmt,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use prometheus_client::{
     encoding::{EncodeLabelSet, text},
-    metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
+    metrics::{
+        counter::Counter,
+        family::Family,
+        gauge::{ConstGauge, Gauge},
+        histogram::Histogram,
+    },
     registry::Registry,
 };
 
@@ -55,6 +60,8 @@ impl Metrics {
             "Requests refused because too many were in flight",
             refused.clone(),
         );
+        let started = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+        registry.register("process_start_time_seconds", "When this instance started, in Unix time", started);
         Self { registry: Arc::new(Mutex::new(registry)), requests, duration, in_flight, refused }
     }
 

@@ -13,6 +13,7 @@ use crate::Plan;
 
 const SECTIONS: &str = "critical_sections_total";
 const SECONDS: &str = "critical_section_seconds_total";
+const STARTED: &str = "process_start_time_seconds";
 /// The phases as inventory's counters name them.
 const PHASES: [&str; 3] = ["waiting", "holding", "releasing"];
 
@@ -99,8 +100,11 @@ impl LockCounters {
 
     fn has_restarted(&self, earlier: &Self, service: &str) -> bool {
         self.pairs(earlier, service).any(|pair| match pair {
-            // A new process counts from 0.
-            (Some(before), Some(now)) => sum(now, SECTIONS, &[]) < sum(before, SECTIONS, &[]),
+            // Earlier releases do not report their start. A new process counts from 0, but can catch up.
+            (Some(before), Some(now)) => {
+                sum(now, STARTED, &[]) != sum(before, STARTED, &[])
+                    || sum(now, SECTIONS, &[]) < sum(before, SECTIONS, &[])
+            }
             (before, now) => before.is_some() != now.is_some(),
         })
     }
@@ -161,6 +165,16 @@ mod tests {
         for strategy in [Strategy::None, Strategy::Atomic, Strategy::Optimistic] {
             assert_eq!(between(strategy, 10, 30).price, None, "{strategy}");
         }
+    }
+
+    #[test]
+    fn a_restart_is_noticed_also_if_no_counter_has_fallen() {
+        let start = || {
+            let metrics = service_kit::Metrics::new("billing", "billing-1").encode();
+            LockCounters { instances: [(("billing", String::new()), Some(metrics))].into() }
+        };
+        let (first, second) = (start(), start());
+        assert!(second.has_restarted(&first, "billing") && !first.has_restarted(&first, "billing"));
     }
 
     #[test]
