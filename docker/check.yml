@@ -19,7 +19,9 @@ services:
   redis: *behind-proxy
   etcd: *behind-proxy
   consul: *behind-proxy
-  prometheus: *behind-proxy
+  prometheus:
+    <<: *behind-proxy
+    image: prom/prometheus:v2.53.3 # the version in Debian 13, so that a machine that cannot pull images can make it
   # The check calls one instance of each service directly, on a free port.
   inventory-2:
     <<: *behind-proxy

@@ -226,7 +226,7 @@ struct User {
 
 /// Returns the user `postgres` if this process runs as root.
 fn server_user() -> anyhow::Result<Option<User>> {
-    if std::fs::metadata("/proc/self")?.uid() != 0 {
+    if tempfile::tempfile()?.metadata()?.uid() != 0 {
         return Ok(None);
     }
     let passwd = std::fs::read_to_string("/etc/passwd")?;
