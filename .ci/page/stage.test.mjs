@@ -77,6 +77,14 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
     for (const tab of tabs) await tab.close();
   });
 
+  await t.test("lab 4 opens the log, and then its result", async () => {
+    const ended = once(shop.spawn("lab", "4", "--lang", "es", "--no-pause", "--target", shop.url), "exit");
+    await page.waitForURL(/#log$/);
+    assert.deepEqual(await ended, [0, null]);
+    await shows(page, "#lab p", /La respuesta correcta es la 2/);
+    await checkLayout(page, "lab-4");
+  });
+
   await t.test("a lab in a terminal appears, and does not take over another address", async () => {
     await shop.call("PUT", "/v1/lab", { title: "<b>Lab</b>", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] });
     await shows(page, "#lab :is(h2, li)", ["<b>Lab</b>", "1. Ana", "2. Ben"]);
