@@ -13,6 +13,7 @@ use lock_core::{AcquireId, LockNames};
 use tokio::time::{Instant, sleep};
 
 use crate::error::LockError;
+use crate::rules;
 use crate::session::{KeepAlivePause, Session};
 use crate::shared::Shared;
 
@@ -133,6 +134,11 @@ impl Grant {
     /// Stops the keep-alive of this grant's session until the returned value is dropped.
     pub fn pause_keep_alive(&self) -> KeepAlivePause {
         self.attempt.session.pause()
+    }
+
+    /// Makes the client open another session for later acquires. This grant continues.
+    pub fn retire_session(&self) {
+        self.attempt.session.change(rules::Session::retire);
     }
 
     /// Releases the locks, and waits until the cluster has confirmed that. Dropping the future does not stop the release.

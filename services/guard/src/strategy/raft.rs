@@ -51,6 +51,8 @@ impl HeldLock for Grant {
     }
 
     fn pause_keep_alive(&self) -> Box<dyn Send> {
+        // Later requests of this instance are not paused, and must not lose their locks together with this one.
+        self.retire_session();
         Box::new(Grant::pause_keep_alive(self))
     }
 

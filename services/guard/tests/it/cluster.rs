@@ -89,9 +89,11 @@ async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_toke
     let (one, two) = (cluster.guards("one"), cluster.guards("two"));
     let paused = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
+    let later = one.enter(Strategy::Raft, &["event/3".to_owned()], LONG).await.expect("free");
     let other = two.enter(Strategy::Raft, &names(), LONG).await.expect("the session of the first is over");
     assert!(token(paused.rule) < token(other.rule));
-    drop(pause);
+    assert!(!later.is_lost(), "a later request of the same instance is not paused");
+    drop((later, pause));
     drop(paused);
 
     // The first one has released a lock that it no longer held.
