@@ -62,7 +62,7 @@ pub async fn postgres() -> Option<TestDb> {
     postgres_on(false).await
 }
 
-/// Creates a PostgreSQL database on a server of its own, for tests that change or [restart](TestDb::restart) the server.
+/// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart) the server.
 ///
 /// # Panics
 /// If `CI` is set and PostgreSQL is not installed.

@@ -1,7 +1,7 @@
 //! [`Pool`]: connections that are lent to one caller after the other, and the transactions ([`Work`]) on them.
 //!
 //! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each query. This pool
-//! keeps a connection whose last work succeeded, and closes all others.
+//! keeps a connection whose last work succeeded, and closes all others. `docs/performance.md` compares the two.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
