@@ -1,70 +1,87 @@
 //! Finds free ports for servers that a program starts.
 
-use std::net::TcpListener;
+use std::collections::VecDeque;
+use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
 use std::sync::Mutex;
+
+use anyhow::{Context as _, ensure};
+use socket2::{Domain, Socket, Type};
 
 /// The kernel uses ports from 32,768 for outgoing connections. A server that restarts could find such a port taken.
 const FIRST: u16 = 10_000;
 const BLOCKS: u16 = 220;
 const BLOCK_LEN: u16 = 100;
+/// Blocks that one process keeps. Beyond that, it releases its oldest.
+const RESERVED_MAX: usize = 20;
 
 /// The ports of this process. Many tests and load tests run at the same time, and a port that is free now may be chosen by
 /// another one before its server starts. So each process listens on the first port of a block, and uses the others.
-struct Block {
-    reserved: TcpListener,
-    used: u16,
+struct Blocks {
+    reserved: VecDeque<TcpListener>,
+    unused: Range<u16>,
 }
 
-/// Returns this many different ports of 127.0.0.1 that are free now. A process gets each port only once, until it has used
-/// all of its 99.
+/// Returns this many different ports of 127.0.0.1 that are free now. A port is not returned again for a long time, so a
+/// server that restarts finds it still free.
 ///
 /// # Errors
-/// There are too few.
+/// There are too few, or `count` is above 99.
 pub fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
-    static BLOCK: Mutex<Option<Block>> = Mutex::new(None);
-    let mut block = BLOCK.lock().expect("no one panics while holding it");
-    if block.is_none() {
-        *block = reserve();
-    }
-    let Some(block) = block.as_mut() else { anyhow::bail!("all ports from {FIRST} on are in use") };
-    let first = block.reserved.local_addr()?.port();
-    let mut ports = Vec::with_capacity(count);
-    for _ in 1..BLOCK_LEN {
-        if ports.len() == count {
-            break;
-        }
-        let port = first + 1 + block.used;
-        block.used = (block.used + 1) % (BLOCK_LEN - 1);
-        if listen(port).is_some() {
-            ports.push(port);
-        }
-    }
-    anyhow::ensure!(ports.len() == count, "{count} ports are wanted, and only {} are free", ports.len());
-    Ok(ports)
+    static BLOCKS_OF_PROCESS: Mutex<Blocks> = Mutex::new(Blocks { reserved: VecDeque::new(), unused: 0..0 });
+    ensure!(count < BLOCK_LEN.into(), "{count} ports are too many at once");
+    let mut blocks = BLOCKS_OF_PROCESS.lock().expect("no one panics while holding it");
+    (0..count)
+        .map(|_| blocks.next_port().with_context(|| format!("all ports from {FIRST} on are in use")))
+        .collect()
 }
 
-fn reserve() -> Option<Block> {
-    let start = rand::random_range(0..BLOCKS);
-    let mut firsts = (0..BLOCKS).map(|turn| FIRST + (start + turn) % BLOCKS * BLOCK_LEN);
-    firsts.find_map(listen).map(|reserved| Block { reserved, used: 0 })
+impl Blocks {
+    fn next_port(&mut self) -> Option<u16> {
+        for _ in 0..BLOCKS {
+            if let Some(port) = self.unused.find(|&port| is_free(port)) {
+                return Some(port);
+            }
+            self.reserve()?;
+        }
+        None
+    }
+
+    fn reserve(&mut self) -> Option<()> {
+        let start = rand::random_range(0..BLOCKS);
+        let mut firsts = (0..BLOCKS).map(|turn| FIRST + (start + turn) % BLOCKS * BLOCK_LEN);
+        let (first, listener) =
+            firsts.find_map(|port| Some((port, TcpListener::bind(address(port)).ok()?)))?;
+        self.reserved.push_front(listener);
+        self.reserved.truncate(RESERVED_MAX);
+        self.unused = first + 1..first + BLOCK_LEN;
+        Some(())
+    }
 }
 
-fn listen(port: u16) -> Option<TcpListener> {
-    TcpListener::bind(("127.0.0.1", port)).ok()
+/// Binds without listening. A process that another thread is starting has a copy of the socket for a moment, and a copy that
+/// listens would keep the server from its port.
+fn is_free(port: u16) -> bool {
+    Socket::new(Domain::IPV4, Type::STREAM, None).is_ok_and(|socket| {
+        socket.set_reuse_address(true).is_ok() && socket.bind(&address(port).into()).is_ok()
+    })
+}
+
+fn address(port: u16) -> SocketAddr {
+    ([127, 0, 0, 1], port).into()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn ports_are_different_and_others_cannot_reserve_their_block() {
-        let mut ports = free_ports(60).unwrap();
-        let block = ports[0] / BLOCK_LEN * BLOCK_LEN;
-        assert!(listen(block).is_none(), "the block is reserved");
-        ports.dedup();
-        assert_eq!(ports.len(), 60);
-        assert!(ports.iter().all(|port| port / BLOCK_LEN * BLOCK_LEN == block));
+    fn no_port_is_returned_twice_and_others_cannot_reserve_its_block() {
+        let ports: BTreeSet<u16> = (0..5).flat_map(|_| free_ports(60).unwrap()).collect();
+        assert_eq!(ports.len(), 300);
+        assert!(ports.iter().all(|port| !is_free(port / BLOCK_LEN * BLOCK_LEN)));
         free_ports(100).unwrap_err();
     }
 }
