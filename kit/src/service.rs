@@ -5,6 +5,7 @@
 //!
 //! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
 
+mod around;
 mod layers;
 
 use std::fmt;
@@ -14,13 +15,13 @@ use axum::{
     body::Bytes,
     extract::Request,
     http::{StatusCode, header},
-    middleware,
     response::IntoResponse,
     routing::get,
 };
 use serde_json::json;
 use utoipa::openapi::{OpenApi, RefOr};
 
+use self::around::around;
 use self::layers::{Layers, complete_problem};
 pub use crate::traces::TRACEPARENT;
 use crate::{faults::Faults, health::Checks, metrics::Metrics, problem::Problem};
@@ -110,9 +111,9 @@ impl HttpService {
             )
             .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
             .method_not_allowed_fallback(method_not_allowed)
-            .layer(middleware::from_fn(complete_problem));
+            .layer(around(complete_problem));
         layers
-            .around(routes.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed))
+            .apply_to(routes.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed))
             .merge(beside)
     }
 }

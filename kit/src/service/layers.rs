@@ -14,13 +14,14 @@ use axum::{
     error_handling::HandleErrorLayer,
     extract::{MatchedPath, Request, State},
     http::{HeaderName, HeaderValue, StatusCode},
-    middleware::{Next, from_fn, from_fn_with_state},
-    response::{IntoResponse as _, Response},
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse, Response},
 };
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
 use tracing::{Span, field::Empty};
 
+use super::around::around;
 use crate::{
     extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
     faults::{Faults, RequestFault},
@@ -44,9 +45,10 @@ pub(super) struct Layers {
 }
 
 impl Layers {
-    pub(super) fn around(self, routes: Router) -> Router {
+    pub(super) fn apply_to(self, routes: Router) -> Router {
         let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
         let served_by = HeaderValue::from_str(&instance).unwrap_or(HeaderValue::from_static("unnamed"));
+        let metrics = Arc::new(metrics);
         let refused = metrics.refused.clone();
         let refuse = move |_: BoxError| {
             refused.inc();
@@ -59,8 +61,8 @@ impl Layers {
             .on_eos(())
             .on_failure(());
         let stack = ServiceBuilder::new()
-            .layer(from_fn_with_state(faults, inject_faults))
-            .layer(from_fn(complete_problem))
+            .layer(around(move |request| inject_faults(faults.clone(), request)))
+            .layer(around(complete_problem))
             // Before the limit: a client that sends its body slowly must not count among the requests in progress.
             .layer(from_fn_with_state(long_bodies, read_body))
             .layer(HandleErrorLayer::new(refuse))
@@ -72,19 +74,19 @@ impl Layers {
             .layer(SetResponseHeaderLayer::if_not_present(SERVED_BY, served_by))
             .layer(trace)
             .map_request(become_parent)
-            .layer(from_fn_with_state(Arc::new(metrics), count))
+            .layer(around(move |request| count(metrics.clone(), request)))
+            .map_response(IntoResponse::into_response)
             .layer(CatchPanicLayer::custom(panicked));
         routes.layer(stack)
     }
 }
 
 /// Gives the handler the fault points, and drops its response if a fault asks for that.
-async fn inject_faults(State(faults): State<Faults>, mut request: Request, next: Next) -> Response {
+fn inject_faults(faults: Faults, request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
     let fault = RequestFault::default();
     request.extensions_mut().insert(fault.clone());
     request.extensions_mut().insert(faults);
-    let response = next.run(request).await;
-    if fault.is_reply_dropped() { lost_reply() } else { response }
+    move |response| if fault.is_reply_dropped() { lost_reply() } else { response }
 }
 
 /// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper closes the
@@ -96,9 +98,9 @@ fn lost_reply() -> Response {
 }
 
 /// Adds the path of the request to a problem.
-pub(super) async fn complete_problem(request: Request, next: Next) -> Response {
-    let path = request.uri().path().to_owned();
-    problem::complete(next.run(request).await, &path)
+pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
+    let uri = request.uri().clone();
+    move |response| problem::complete(response, uri.path())
 }
 
 /// Reads the whole body, within its limits of size and time.
@@ -175,19 +177,21 @@ fn become_parent(mut request: Request) -> Request {
     request
 }
 
-async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next) -> Response {
-    let (started, method, route) = (Instant::now(), request.method().clone(), route(&request).to_owned());
+fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> Response + use<> {
+    let (started, method, route) = (Instant::now(), request.method().clone(), route(request).to_owned());
     metrics.in_flight.inc();
-    let _in_flight = Decrement(&metrics);
-    let response = next.run(request).await;
-    metrics.observe(method.as_str(), &route, response.status().as_u16(), started.elapsed());
-    response
+    let in_flight = Decrement(metrics.clone());
+    move |response| {
+        metrics.observe(method.as_str(), &route, response.status().as_u16(), started.elapsed());
+        drop(in_flight);
+        response
+    }
 }
 
 /// Counts down also if the client disconnects and the handler is dropped.
-struct Decrement<'a>(&'a Metrics);
+struct Decrement(Arc<Metrics>);
 
-impl Drop for Decrement<'_> {
+impl Drop for Decrement {
     fn drop(&mut self) {
         self.0.in_flight.dec();
     }
