@@ -35,7 +35,7 @@ export async function withShop(work) {
   }
 
   try {
-    shop = await Shop.start();
+    shop = process.env.SHOP_URL ? Shop.at(process.env.SHOP_URL, process.env.PRESENTER_TOKEN) : await Shop.start();
     await work({ shop, visit, present });
   } finally {
     await browser.close();

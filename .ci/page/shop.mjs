@@ -34,11 +34,14 @@ for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"]) process.on(signal, () => p
 
 export class Shop {
   token = randomUUID();
-  folder = mkdtempSync(join(tmpdir(), "check-page-"));
-  flags = ["--data-dir", this.folder];
+
+  /** Uses a shop that is running, and leaves it running. */
+  static at = (url, token) => Object.assign(new Shop(), { url: new URL(url).origin, token });
 
   static async start() {
     const [shop, reserved] = [new Shop(), []];
+    shop.folder = mkdtempSync(join(tmpdir(), "check-page-"));
+    shop.flags = ["--data-dir", shop.folder];
     for (const [flag, count] of Object.entries(PORTS)) {
       const servers = await Promise.all(Array.from({ length: count }, reservePort));
       shop.flags.push(`--${flag}`, servers.map((server) => server.address().port).join());
@@ -74,7 +77,7 @@ export class Shop {
   }
 
   async stop() {
-    this.program.kill();
+    this.program?.kill();
     await this.ended;
   }
 
