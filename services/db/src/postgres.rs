@@ -21,6 +21,11 @@ const WRITERS_MAX: u32 = 4;
 /// Connections for reads and health.
 const READERS_MAX: u32 = 2;
 
+/// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that plan reads the whole
+/// table, and gets slower with each sale until the next `analyze`. So plans must use an index if there is one. A plan without
+/// one then looks so expensive that PostgreSQL would compile it, which takes longer than to run it.
+const USE_INDEXES: [(&str, &str); 2] = [("enable_seqscan", "off"), ("jit", "off")];
+
 /// The two pools of one database.
 #[derive(Debug)]
 pub struct PostgresDb {
@@ -39,6 +44,8 @@ impl PostgresDb {
         let mut migrating = options.clone().options([("lock_timeout", "0")]).connect().await?;
         migrate::run(&mut migrating, migrator).await?;
         migrating.close().await?;
+
+        let options = options.options(USE_INDEXES);
         let (writers, readers) = (Pool::new(options.clone(), WRITERS_MAX), Pool::new(options, READERS_MAX));
         Ok(Self { writers, readers })
     }

@@ -120,3 +120,19 @@ async fn two_busy_shops_fit_into_the_default_number_of_connections() {
     let connections: BTreeSet<i32> = reads.into_iter().chain(writes).map(Result::unwrap).collect();
     assert!(connections.len() * INSTANCES <= ALLOWED, "an instance opens {}", connections.len());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_plan_for_a_small_table_uses_its_index_and_is_not_compiled() {
+    let Some(database) = testkit::postgres().await else { return };
+    let db = &connect(database.url()).await;
+    New::of("ana", 1).insert(db).await.unwrap();
+    with_writer!(db, c => sqlx::query("analyze account").execute(c).await.map(|_| ())).unwrap();
+    let plan = async |sql: &'static str| {
+        let lines: Vec<String> = with_reader!(db, c => sqlx::query_scalar(sql).fetch_all(c).await).unwrap();
+        lines.join("\n")
+    };
+    let with_index = plan("explain select * from account where guarded and owner = 'ana'").await;
+    assert!(with_index.contains("Index Scan"), "{with_index}");
+    let without = plan("explain select * from account where balance = 1").await;
+    assert!(without.contains("Seq Scan") && !without.contains("JIT"), "{without}");
+}
