@@ -46,7 +46,7 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let audit = door.at_rest(&event, IN_ORDER_WITHIN.saturating_sub(restarted.elapsed())).await;
     eprintln!("in order after {:?}: {:?}", restarted.elapsed(), audit.purchases);
     assert_kept(&audit);
-    assert_every_sale_stands(&door, &seen).await;
+    assert_every_sale_stands(&door, &seen, SALES).await;
 
     // Buyers without an answer retry under the same key, and get no second ticket.
     let unheard = seen.iter().filter(|record| record.answer.is_silent());
@@ -62,7 +62,7 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     assert_eq!(audit.sold, i64::from(CAPACITY));
     let charges = door.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
-    assert_every_sale_stands(&door, &[seen, told].concat()).await;
+    assert_every_sale_stands(&door, &[seen, told].concat(), SALES).await;
 
     assert!(program.terminate(Duration::from_secs(5)).await.success());
 }
@@ -88,7 +88,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
 
     let mut program = program::start(dir.path(), &ports).await;
     assert_kept(&door.at_rest(&event, IN_ORDER_WITHIN).await);
-    assert_every_sale_stands(&door, &seen).await;
+    assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
     let again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
     assert_allowed(&again);
     let audit = door.at_rest(&event, IN_ORDER_WITHIN).await;
@@ -96,7 +96,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket");
     let charges = door.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures == 1), "{charges:?}");
-    assert_every_sale_stands(&door, &[seen, again].concat()).await;
+    assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
     assert!(program.terminate(Duration::from_secs(5)).await.success());
 }
 
@@ -111,8 +111,8 @@ fn card(index: u32) -> Card {
     }
 }
 
-async fn assert_every_sale_stands(door: &Door, records: &[Record]) {
+async fn assert_every_sale_stands(door: &Door, records: &[Record], sales_min: u64) {
     let kept = door.shop.check_kept(records).await;
-    assert!(kept.seen >= FIRST_SALES as u64, "{kept:?}");
+    assert!(kept.seen >= sales_min, "{kept:?}");
     assert!(kept.lost.is_empty() && kept.unreadable == 0, "{kept:?}");
 }
