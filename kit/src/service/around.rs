@@ -1,4 +1,4 @@
-//! [`around`]: a tower layer for work before and after a request that does not wait for anything.
+//! [`around`]: a tower layer that runs synchronous code before and after the handler.
 //!
 //! axum's `from_fn` can do the same. But for each request it clones all layers behind it, the handler and the handler's state.
 
@@ -8,7 +8,8 @@ use axum::{extract::Request, response::Response};
 use futures::{TryFutureExt as _, future::MapOk};
 use tower::{Layer, Service, layer::layer_fn};
 
-/// Calls `before` with each request. It returns the function that gets the response, or is dropped if the client disconnects.
+/// Calls `before` with each request. `before` returns a function, which is called with the response. If the client
+/// disconnects first, that function is dropped without a call.
 pub(super) fn around<S, Before, After>(before: Before) -> impl Layer<S, Service = Around<S, Before>> + Clone
 where
     Before: Fn(&mut Request) -> After + Clone,
