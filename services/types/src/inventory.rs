@@ -73,6 +73,9 @@ pub struct EventView {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct EventList {
     pub events: Vec<EventView>,
+    /// The value of `after` for the next page. Missing on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<EventId>,
 }
 
 /// `GET /v1/strategies`: those for which the shop has the server or the database.

@@ -9,11 +9,20 @@ use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList
 use super::pass::pass;
 use crate::state::AppState;
 
-/// List events, the newest first.
+/// List events in pages, the newest first.
+///
+/// If there are more, the answer has `next`. Send it as `after`, with the same `prefix`.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "list_events",
-    params(("limit" = Option<u32>, Query, minimum = 1, maximum = 500, description = "At most this many (default: 100)")),
-    responses((status = 200, body = EventList, description = "The newest events"))
+    params(
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 500, description = "At most this many (default: 100)"),
+        ("after" = Option<EventId>, Query, nullable = false, description = "Begins behind this event: `next` of the page before"),
+        ("prefix" = Option<EventId>, Query, nullable = false, description = "Only events whose id begins like this"),
+    ),
+    responses(
+        (status = 200, body = EventList, description = "One page of events"),
+        (status = 400, description = "`invalid-request`: also if `after` is no event"),
+    )
 )]
 pub(super) async fn list(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     pass(state.inventory(), request).await

@@ -22,6 +22,10 @@ pub(super) struct ListQuery {
     /// At most this many, 1 to 500 (default 100).
     #[param(minimum = 1, maximum = 500)]
     limit: Option<u32>,
+    /// Begins behind this event: `next` of the page before.
+    after: Option<EventId>,
+    /// Only events whose id begins like this.
+    prefix: Option<EventId>,
 }
 
 /// Create an event.
@@ -52,7 +56,7 @@ pub(super) async fn create(
     if is_same { Ok((StatusCode::OK, Json(event))) } else { Err(InventoryError::EventExists.into()) }
 }
 
-/// List events, the newest first.
+/// List events in pages, the newest first.
 #[utoipa::path(
     get, path = "/v1/events", tag = "inventory", params(ListQuery),
     responses(
@@ -68,8 +72,22 @@ pub(super) async fn list(
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", format!("a limit is a whole number from 1 to {LIMIT_MAX}")));
     }
-    let events = state.inventory.store.events(limit).await.map_err(InventoryError::from)?;
-    Ok(Json(EventList { events }))
+    let (store, after) = (&state.inventory.store, query.after.as_ref());
+    if let Some(id) = after
+        && store.row(id).await.map_err(InventoryError::from)?.is_none()
+    {
+        return Err(Problem::invalid(
+            "/after",
+            format!("there is no event {id}; use `next` of the page before"),
+        ));
+    }
+    // One more shows whether there is a next page.
+    let prefix = query.prefix.as_ref().map_or("", EventId::as_str);
+    let mut events = store.events(prefix, after, limit + 1).await.map_err(InventoryError::from)?;
+    let has_more = events.len() > limit as usize;
+    events.truncate(limit as usize);
+    let next = events.last().filter(|_| has_more).map(|event| event.id.clone());
+    Ok(Json(EventList { events, next }))
 }
 
 /// Show an event with its stock.

@@ -70,13 +70,34 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)
     }
 
-    /// Returns the newest events.
-    pub(crate) async fn events(&self, limit: u32) -> sqlx::Result<Vec<EventView>> {
-        const SQL: &str = concat!(
-            select_event!("order by e.created_at desc, e.event_id desc limit $1"),
+    /// Returns the newest events whose ids begin with `prefix`, behind the event `after`. An event is never deleted and keeps
+    /// its place in this order, so pages neither skip nor repeat one while others are created.
+    pub(crate) async fn events(
+        &self,
+        prefix: &str,
+        after: Option<&EventId>,
+        limit: u32,
+    ) -> sqlx::Result<Vec<EventView>> {
+        const FIRST: &str = concat!(
+            select_event!(
+                "where substr(e.event_id, 1, length($1)) = $1
+                 order by e.created_at desc, e.event_id desc limit $2"
+            ),
             " order by created_at desc, event_id desc"
         );
-        with_reader!(self.db, c => sqlx::query_as(SQL).bind(i64::from(limit)).fetch_all(c).await)
+        const BEHIND: &str = concat!(
+            select_event!(
+                "where substr(e.event_id, 1, length($1)) = $1
+                   and (e.created_at, e.event_id) < (select created_at, event_id from event where event_id = $3)
+                 order by e.created_at desc, e.event_id desc limit $2"
+            ),
+            " order by created_at desc, event_id desc"
+        );
+        let limit = i64::from(limit);
+        with_reader!(self.db, c => match after {
+            None => sqlx::query_as(FIRST).bind(prefix).bind(limit).fetch_all(c).await,
+            Some(id) => sqlx::query_as(BEHIND).bind(prefix).bind(limit).bind(id).fetch_all(c).await,
+        })
     }
 
     /// Returns everything that is stored about an event. The parts are read one after the other, so they fit together only

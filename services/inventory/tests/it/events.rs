@@ -56,6 +56,41 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
+    async fn pages_have_each_event_once_while_others_are_created(db: TestDb) {
+        let shop = Shop::open(&db, 2).await;
+        let list = async |query: &str| shop.send(1, Method::GET, &format!("/v1/events?{query}"), &[], None).await;
+        let ids: Vec<_> = (0..104).map(|n| format!("{}-{n}", ["old", "other"][n % 2])).collect();
+        // At once, so that several have the same time.
+        for some in ids.chunks(26) {
+            join_all(some.iter().map(|id| shop.event(id, 1))).await;
+        }
+        let first = list("").await.is(200).clone();
+        assert_eq!(first["events"].as_array().map(Vec::len), Some(100));
+        assert_eq!(first["next"], first["events"][99]["id"]);
+
+        for (limit, prefix, count) in [(7, "&prefix=o", 104), (13, "&prefix=old-", 52), (1, "&prefix=old-10", 3), (50, "", 0)] {
+            let all = list(&format!("limit=500{prefix}")).await.is(200).clone();
+            let (mut seen, mut after) = (Vec::new(), String::new());
+            loop {
+                let page = list(&format!("limit={limit}{prefix}{after}")).await.is(200).clone();
+                let events = page["events"].as_array().expect("a list");
+                assert!((1..=limit).contains(&events.len()), "{page}");
+                seen.extend_from_slice(events);
+                shop.event(&format!("new-{limit}-{}", seen.len()), 1).await;
+                let Some(next) = page["next"].as_str() else { break };
+                after = format!("&after={next}");
+            }
+            assert!(prefix.is_empty() || seen.len() == count, "{prefix}: {}", seen.len());
+            assert_eq!(json!({ "events": seen }), all);
+        }
+        for (name, value) in [("after", "nowhere"), ("after", "Old-0"), ("after", "%00"), ("prefix", "%25")] {
+            let reply = list(&format!("{name}={value}")).await;
+            reply.is_problem(400, "invalid-request");
+            assert_eq!(reply.body["errors"][0]["pointer"], format!("/{name}"), "{value}");
+        }
+        shop.close().await;
+    }
+
     async fn the_newest_events_come_first_and_no_more_than_asked_for(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
         for id in ["first", "second", "third"] {
