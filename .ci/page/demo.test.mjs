@@ -5,13 +5,14 @@ import { readFileSync } from "node:fs";
 import test from "node:test";
 import { checkLane, checkScene } from "./audited.mjs";
 import { PHONE, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { checkSpanish } from "./english.mjs";
 import { checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 
 const DEMO = readFileSync(new URL("../../docs/demo.md", import.meta.url), "utf8");
 const ROWS = [...DEMO.matchAll(/^\| (\d+) \| (.+?) \| (.+?) \|/gm)];
 /** The rows that show a view at its fullest. */
-const LAID_OUT = ["1", "3", "8", "9", "11", "13", "15", "18", "22", "25"];
+const LAID_OUT = ["1", "3", "8", "9", "11", "13", "15", "18", "21", "22", "25"];
 
 /** Follows an instruction: **a tab**, *a choice*, "a button", "a button" 3 times. */
 async function follow(page, instruction) {
@@ -46,7 +47,8 @@ function checks(shop, page, phones) {
     for (const [at, phone] of phones.entries()) await phone.getByLabel("Your name").fill(["<b>Ana", "Ben"][at]);
     await Promise.all(phones.map((phone) => phone.keyboard.press("Enter")));
     for (const phone of phones) await shows(phone, "#answer", /^You have seat/);
-    const seats = new Set(await Promise.all(phones.map((phone) => phone.textContent("#answer"))));
+    const seats = new Set(await Promise.all(phones.map(async (phone) => /\d+/.exec(await phone.textContent("#answer"))[0])));
+    for (const phone of phones) await shows(phone, seats.size > 1 ? "#answer.good" : "#answer.bad", seats.size > 1 ? /seat \d\.$/ : /sold 2 times/);
     const audit = await shop.audit(await shop.newestEvent());
     assert.deepEqual([audit.sold, audit.capacity - audit.available], [2, seats.size]);
     await shows(page, `.lane[aria-label=${strategy}] dd`, [10, 2, 2 - seats.size]);
@@ -73,7 +75,10 @@ function checks(shop, page, phones) {
     4: () => checkLane(shop, page, "process"),
     5: async () => assert.equal((await checkLane(shop, page, "atomic")).sold, 10),
     6: () => roomBuys("none"),
-    8: async () => assert.equal(await roomBuys("raft"), 2),
+    8: async () => {
+      assert.equal(await roomBuys("raft"), 2);
+      await shows(page, ".lane[aria-label=none] .status", "This sale has ended.");
+    },
     9: async () => {
       for (const { event_id: eventId, request } of (await shop.rounds()).slice(0, 2)) {
         const [audit, side] = [await shop.audit(eventId), `.side[data-strategy=${request.charge_strategy}]`];
@@ -87,6 +92,7 @@ function checks(shop, page, phones) {
       await shows(page, "#log-story", /Ana got a ticket/);
       const eventId = await shop.newestEvent();
       for (const node of [1, 2, 3]) await shows(page, `[data-node="${node}"] .committed`, new RegExp(`purchase/.*event/${eventId}token \\d+3 of 3.*payment/…`));
+      for (const service of ["checkout", "inventory", "billing"]) await shows(page, '[data-node="1"] .asker', new RegExp(`${service} · Ana`));
       assert.equal((await shop.audit(eventId)).sold, 1);
     },
     13: async () => {
@@ -98,6 +104,7 @@ function checks(shop, page, phones) {
       stuck = `[data-node="${node}"] [data-index="${index}"]`;
       await shows(page, `${stuck}.hollow`, /1 of 3/);
       await shows(page, ".node.down .role", "old leader");
+      await shows(page, ".node.leader + ol .asker", /inventory · Ana.*lock cluster.*inventory · Ben$/);
       assert.equal(await page.locator("#links .cut").count(), 2);
       assert.equal((await shop.audit(await shop.newestEvent())).sold, 2);
     },
@@ -116,6 +123,8 @@ function checks(shop, page, phones) {
     },
     17: async () => {
       await checkScene(shop, page, true);
+      await shows(page, ".order", [1, 2, 8, 9, 10, 3, 4, 5, 6, 7]);
+      await shows(page, ".actor code, .actor mark", Array(2).fill("where event_id = $event_id"));
       await shows(phones[0], "#result, [aria-pressed=true]", ["Yes", "Yes: the seat was sold twice."]);
       await checkLayout(phones[0], "phone", [PHONE]);
     },
@@ -123,19 +132,29 @@ function checks(shop, page, phones) {
       const { holder } = await shop.get(`/v1/locks/event/${await shop.newestEvent()}`);
       await shows(page, "#holder, .running span", [`Ana, token ${holder.fencing_token}`, "waits for the lock…"]);
     },
-    19: () => checkScene(shop, page, true),
+    19: async () => {
+      await checkScene(shop, page, true);
+      await shows(page, ".order", [1, 2, 8, 9, 10, 3, 4, 5, 6, 7]);
+    },
     21: async () => {
       await checkScene(shop, page, false);
       await shows(page, ".refused span, .answer", ["refused: the token is too old", "Sold out", "Gets a ticket"]);
+      await shows(page, ".actor code", Array(2).fill("where event_id = $event_id and fencing_token <= $token and version = $version_read"));
+      await shows(page, ".refused mark", "fencing_token <= $token");
       assert.equal((await shop.audit(await shop.newestEvent())).stale_tokens_rejected, 1);
     },
     22: async () => {
       await checkScene(shop, page, false);
       await shows(page, ".refused span, .answer", ["Gets a ticket", "refused: the version has changed", "Sold out"]);
+      await shows(page, ".order:not(:empty)", [1, 2, 5, 6, 7, 3, 4, 8, 9]);
+      await shows(page, ".refused mark", "version = $version_read");
     },
     24: () => checkScene(shop, page, true),
     25: () => checkScene(shop, page, true),
-    27: () => checkScene(shop, page, false),
+    27: async () => {
+      await checkScene(shop, page, false);
+      await shows(page, ".actor code", "where name = $name and token = $token");
+    },
   };
 }
 
@@ -155,6 +174,7 @@ test("the demo", (t) => withShop(async ({ shop, visit, present }) => {
       await spanish.evaluate((hash) => { location.hash = hash; }, new URL(page.url()).hash);
       await check[minute]();
       assert.equal(await page.textContent("#notice"), "");
+      await checkSpanish(spanish);
       if (!LAID_OUT.includes(minute)) return;
       await checkLayout(page, `minute-${minute}-en`);
       await checkLayout(spanish, `minute-${minute}-es`);

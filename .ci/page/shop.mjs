@@ -34,6 +34,8 @@ for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"]) process.on(signal, () => p
 
 export class Shop {
   token = randomUUID();
+  /** The instances of each service. */
+  urls = {};
 
   /** Uses a shop that is running, and leaves it running. */
   static at = (url, token) => Object.assign(new Shop(), { url: new URL(url).origin, token });
@@ -45,6 +47,7 @@ export class Shop {
     for (const [flag, count] of Object.entries(PORTS)) {
       const servers = await Promise.all(Array.from({ length: count }, reservePort));
       shop.flags.push(`--${flag}`, servers.map((server) => server.address().port).join());
+      shop.urls[flag.replace(/-ports?$/, "")] = servers.map((server) => `http://127.0.0.1:${server.address().port}`);
       reserved.push(...servers);
     }
     shop.url = `http://127.0.0.1:${reserved[0].address().port}`;
@@ -82,7 +85,7 @@ export class Shop {
   }
 
   async call(method, path, body, headers) {
-    const response = await fetch(this.url + path, {
+    const response = await fetch(new URL(path, this.url), {
       method,
       headers: { "authorization": `Bearer ${this.token}`, "content-type": "application/json", ...headers },
       body: body && JSON.stringify(body),
@@ -98,7 +101,7 @@ export class Shop {
   scene = async () => (await this.get("/v1/scene")).scene;
   newestEvent = async () => (await this.get("/v1/events?limit=1")).events[0].id;
   armed = async () => (await this.get("/v1/faults")).points.filter(({ armed }) => armed).map(({ point }) => point);
-  createEvent = (id, capacity) => this.call("POST", "/v1/events", { id, name: id, capacity, price: { amount_minor: 4900, currency: "EUR" } });
+  createEvent = (id, capacity, price = { amount_minor: 4900, currency: "EUR" }) => this.call("POST", "/v1/events", { id, name: id, capacity, price });
   buy = (eventId, card = "card_ok", headers = {}) =>
     this.call("POST", "/v1/purchases", { buyer: "Zoe", items: [{ event_id: eventId, quantity: 1 }], card }, { "idempotency-key": randomUUID(), ...headers });
 }

@@ -5,11 +5,18 @@ import test from "node:test";
 import { press, sendBuyers, shows, withShop } from "./browser.mjs";
 
 /** What is typed, the currency, and the amount in minor units or a part of the refusal. */
-const IN_BOTH = [["49.90", "EUR", 4990], [" 49,9 ", "EUR", 4990], ["1,200.50", "USD", 120050], ["1.200,50", "EUR", 120050], ["1 200", "JPY", 1200], ["0,500", "KWD", 500]];
+const IN_BOTH = [["49.90", "EUR", 4990], [" 49,9 ", "EUR", 4990], ["1,200.50", "USD", 120050], ["1.200,50", "EUR", 120050], ["1 200", "JPY", 1200], ["50", "COP", 5000], ["0,500", "KWD", 500]];
 const PRICES = {
   es: [["1.200", "EUR", 120000], ["1,200", "KWD", 1200], ["1,200", "USD", /dos maneras/], ["9,5", "JPY", /0 decimales/], ["-1", "EUR", /0 o más/]],
   en: [["1,200", "USD", 120000], ["1.200", "KWD", 1200], ["1.200", "EUR", /two ways/], ["1,200", "KWD", /two ways/], ["0.005", "EUR", /2 decimal places/],
     [" ", "EUR", /0 or more/], ["0x10", "EUR", /0 or more/], ["1,20,0", "EUR", /0 or more/], ["9".repeat(17), "EUR", /too high/]],
+};
+
+/** The currencies of ISO 4217 that do not have two decimal places. */
+const PLACES = {
+  0: "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF XAG XAU XBA XBB XBC XBD XDR XPD XPT XSU XTS XUA XXX",
+  3: "BHD IQD JOD KWD LYD OMR TND",
+  4: "CLF UYW",
 };
 
 test("the workbench", (t) => withShop(async ({ shop, present }) => {
@@ -23,6 +30,53 @@ test("the workbench", (t) => withShop(async ({ shop, present }) => {
     await shows(page, "#nodes strong", ["Node 1", "Node 2", "Node 3"]);
     await press(page, "Send 3 at once");
     await shows(page, "#stock-sold", 3);
+    await shows(page, "#audit-age, #audit .verdict.good", "The sale has changed since this audit. Run it again.");
+    await page.route("**/v1/audit/*", (route) => route.abort(), { times: 1 });
+    await press(page, "Run the audit");
+    await shows(page, "#audit-verdict, #audit-table", "The last request was lost. Try again.");
+  });
+
+  await t.test("a link opens its own event behind 100 newer ones, or says that there is none", async () => {
+    await shop.createEvent("mine", 7);
+    await shop.createEvent("probe-mine", 8);
+    await Promise.all(Array.from({ length: 100 }, (_, at) => shop.createEvent(`newer-${at}`, 1)));
+    for (const [id, seats] of [["mine", 7], ["probe-mine", 8]]) {
+      await page.goto(`/workbench?event=${id}`);
+      await shows(page, "#stock-free", seats);
+      assert.equal(await page.inputValue("#events"), id);
+    }
+    for (const id of ["nowhere", "Not/an id"]) {
+      await page.goto(`/workbench?event=${encodeURIComponent(id)}`);
+      await shows(page, "#event-notice, #stock", `This shop has no event ${id}. Choose another one.`);
+      assert.equal(await page.inputValue("#events"), "");
+    }
+    await press(page, "Older events");
+    await page.selectOption("#events", "mine");
+    await shows(page, "#stock-free, #older-events", 7);
+  });
+
+  await t.test("every currency is shown and read with the decimal places of ISO 4217", async () => {
+    for (const [currency, shown] of [["COP", /COP\s12,345\.67$/], ["IQD", /1,234\.567$/], ["CLF", /123\.4567$/], ["XAU", /1,234,567$/]]) {
+      await shop.createEvent(currency.toLowerCase(), 1, { amount_minor: 1234567, currency });
+      await page.goto(`/workbench?event=${currency.toLowerCase()}`);
+      await shows(page, "#stock-words", shown);
+    }
+    for (const [language, sign] of [["es", ","], ["en", "."]]) {
+      await page.goto(`/workbench?lang=${language}`);
+      const all = await page.evaluate(async () => {
+        const { money, readPrice } = await import("/assets/price.js");
+        return [...document.querySelectorAll("[name=currency] option")].map(({ value: currency }) => {
+          const number = (minor) => /\d(.*\d)?/.exec(money({ amount_minor: minor, currency }))[0];
+          return [currency, number(123456789), readPrice(number(123456789), currency).minor, readPrice("1", currency).minor, number(2n ** 63n - 1n)];
+        });
+      });
+      assert(all.length > 170);
+      for (const [currency, shown, read, one, largest] of all) {
+        const places = Number(Object.keys(PLACES).find((count) => PLACES[count].includes(currency)) ?? 2);
+        const seen = [shown.split(sign)[1]?.length ?? 0, read, one, largest.replace(/\D/g, "")];
+        assert.deepEqual(seen, [places, 123456789, 10 ** places, String(2n ** 63n - 1n)], `${currency} in ${language}`);
+      }
+    }
   });
 
   for (const [language, prices] of Object.entries(PRICES)) {

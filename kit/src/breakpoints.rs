@@ -2,7 +2,7 @@
 //!
 //! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then a request with
 //! the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the orders list it. The response to
-//! the orders says what the waiting request has seen.
+//! the orders says what the waiting request has seen, and since when it waits.
 //!
 //! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that crashes leaves no
 //! request waiting. Like all [faults](crate::faults), breakpoints exist only in a process with `--enable-faults`.
@@ -41,8 +41,8 @@ pub struct Orders {
 struct State {
     orders: Orders,
     valid_until: Instant,
-    /// The last breakpoint at which the request has waited, and what it had seen.
-    reached: Option<(&'static str, Value)>,
+    /// The last breakpoint at which the request has waited, what it had seen, and when.
+    reached: Option<(&'static str, Value, Instant)>,
     has_dropped_reply: bool,
 }
 
@@ -61,14 +61,21 @@ impl State {
 pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>);
 
 impl Breakpoints {
-    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits.
+    /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An object also gets
+    /// the member `waited_us`, with which a controller can put the steps of several processes in order without their clocks.
     pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
         let (mut names, valid_until) = (self.names(), Instant::now() + LEASE);
         names.retain(|_, state| state.borrow().is_valid());
         if let Some(state) = names.get(&name) {
             state.send_modify(|state| (state.orders, state.valid_until) = (orders, valid_until));
             let state = state.borrow();
-            return Ok(state.reached.clone().filter(|(at, _)| state.waits_at(at)).map(|(_, seen)| seen));
+            let reached = state.reached.clone().filter(|(at, ..)| state.waits_at(at));
+            return Ok(reached.map(|(_, mut seen, since)| {
+                if let Some(members) = seen.as_object_mut() {
+                    members.insert("waited_us".to_owned(), (since.elapsed().as_micros() as u64).into());
+                }
+                seen
+            }));
         }
         if names.len() >= NAMES_MAX {
             let detail = format!("at most {NAMES_MAX} requests can have breakpoints");
@@ -104,7 +111,7 @@ impl Controlled {
             return;
         };
         let seen = serde_json::to_value(seen).expect("plain data with string keys");
-        state.send_modify(|state| state.reached = Some((breakpoint, seen)));
+        state.send_modify(|state| state.reached = Some((breakpoint, seen, Instant::now())));
         let (mut changes, mut paused) = (state.subscribe(), None);
         loop {
             let valid_until = {

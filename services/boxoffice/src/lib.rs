@@ -14,6 +14,7 @@
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
 //! | `/v1/scene` | two purchases that the presenter runs step by step (`domain/scene/`) |
+//! | `/v1/room` | the sale for the phones, and the seats that were sold more than once |
 //! | `/v1/stage` | clears the page |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
 //! | `/v1/stream` | server-sent events for the page |

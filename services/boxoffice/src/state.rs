@@ -19,6 +19,7 @@ use crate::domain::sales::Sales;
 use crate::domain::topology::Topology;
 use crate::upstream::{Instance, Upstream};
 use crate::workers::page_faults::PageFaults;
+use crate::workers::room::Room;
 use crate::workers::rounds::Rounds;
 use crate::workers::scenes::Scenes;
 
@@ -47,6 +48,7 @@ pub(crate) struct Inner {
     /// The lab that the page shows. A new round ends it.
     pub(crate) lab: watch::Sender<Option<LabView>>,
     pub(crate) sales: Sales,
+    pub(crate) room: Room,
     pub(crate) scenes: Scenes,
     /// When the presenter last cleared the stage.
     pub(crate) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
@@ -88,6 +90,7 @@ impl AppState {
             rounds,
             lab: watch::Sender::default(),
             sales: Sales::default(),
+            room: Room::default(),
             scenes: Scenes::default(),
             cleared_at: watch::Sender::default(),
             pages: Pages::default(),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use service_db::Tx;
 use service_kit::Problem;
 use service_kit::faults::Hit;
-use ticketing_types::stepping::Step;
+use ticketing_types::stepping::{Report, Step};
 use ticketing_types::{CallContext, Strategy};
 use tokio::runtime::Handle;
 
@@ -83,10 +83,16 @@ impl Entry {
 
     /// Waits behind a step of the section, if the presenter runs this request step by step.
     pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
+        self.breakpoint_with(context, step, None).await;
+    }
+
+    /// [`Entry::breakpoint`] behind a write, with the statement that the database has accepted or refused.
+    pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
         if let Some(request) = &context.fault.controlled {
+            let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
             let turn = self.turn.as_ref();
             // Boxed, so that the future of an ordinary request does not grow.
-            Box::pin(request.wait_at(step.breakpoint(), step, || turn.map(Turn::pause))).await;
+            Box::pin(request.wait_at(step.breakpoint(), report, || turn.map(Turn::pause))).await;
         }
     }
 

@@ -55,18 +55,22 @@ pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option
 
 /// Makes `owner` the owner of `name` and inserts its row, in one transaction. Returns `false` if `rule` refuses that.
 pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<bool> {
-    let statement = match rule {
-        WriteRule::Fenced(_) => CLAIM_FENCED,
-        WriteRule::Plain => CLAIM_UNCHECKED,
-        WriteRule::Conditional | WriteRule::CompareVersion => CLAIM_IF_FREE,
-    };
-    ConditionalWrite::new(statement)
+    ConditionalWrite::new(claim_statement(rule))
         .bind("name", name)
         .bind("owner", owner)
         .bind("token", rule.fencing_token())
         .then_insert([row])
         .commit(db)
         .await
+}
+
+/// Returns the statement with which [`claim`] decides.
+pub fn claim_statement(rule: WriteRule) -> &'static str {
+    match rule {
+        WriteRule::Fenced(_) => CLAIM_FENCED,
+        WriteRule::Plain => CLAIM_UNCHECKED,
+        WriteRule::Conditional | WriteRule::CompareVersion => CLAIM_IF_FREE,
+    }
 }
 
 /// Returns the token and the owner of `name` without changing them: 0 and `None` if it has no row yet.

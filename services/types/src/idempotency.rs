@@ -9,7 +9,9 @@ use axum::{
 };
 
 use service_kit::Problem;
+use sha2::{Digest as _, Sha256};
 
+use crate::Buyer;
 use crate::header::IDEMPOTENCY_KEY;
 
 /// Longest key, in characters.
@@ -62,6 +64,14 @@ impl IdempotencyKey {
         let value = value.to_str().map_err(|_| invalid("it has characters that are not visible ASCII"))?;
         Self::parse(value)
     }
+}
+
+/// Returns the name of checkout's lock for a buyer's key. It is a hash, because the names of locks are public and the key is
+/// a secret.
+pub fn lock_name(buyer: &Buyer, key: &str) -> String {
+    let hash = Sha256::digest(format!("{buyer}\n{key}"));
+    let half = hash.into_iter().take(16).fold(0, |number: u128, byte| (number << 8) | u128::from(byte));
+    format!("purchase/{half:032x}")
 }
 
 fn invalid(why: &str) -> Problem {

@@ -1,7 +1,7 @@
 //! Money: an amount in minor units and a currency of ISO 4217. No floats, because they lose cents in rounding.
 //!
-//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. Only the `Display`
-//! of [`Money`] needs to know.
+//! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. Only what people
+//! read or type needs to know.
 
 use std::fmt;
 
@@ -30,6 +30,19 @@ impl Currency {
     /// Returns the three letters.
     pub fn code(self) -> &'static str {
         self.0.code()
+    }
+
+    /// Returns the number of decimal places: 2 for the euro. A currency without a minor unit, such as gold, has 0.
+    pub fn minor_digits(self) -> u32 {
+        self.0.exponent().map_or(0, u32::from)
+    }
+
+    /// Returns all currencies that [`Currency::parse`] accepts, in the order of their codes.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let letters = || 'A'..='Z';
+        let codes =
+            letters().flat_map(move |a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
+        codes.filter_map(|code| iso_currency::Currency::from_code(&String::from_iter(code)).map(Self))
     }
 }
 
@@ -136,7 +149,7 @@ impl Money {
 /// `12.50 EUR`, `1250 JPY`, `1.250 KWD`.
 impl fmt::Display for Money {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let exponent = self.currency.0.exponent().map_or(0, u32::from);
+        let exponent = self.currency.minor_digits();
         let unit = 10_i64.pow(exponent);
         let (whole, part) = (self.amount_minor / unit, self.amount_minor % unit);
         if exponent == 0 {

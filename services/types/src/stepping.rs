@@ -49,6 +49,19 @@ impl Step {
     }
 }
 
+/// What a request reports at a breakpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    #[serde(flatten)]
+    pub step: Step,
+    /// The statement that the database has accepted or refused, if the step is a write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sql: Option<String>,
+    /// How long ago the step has ended. The breakpoint adds it.
+    #[serde(default, skip_serializing)]
+    pub waited_us: u64,
+}
+
 /// The row that a critical section reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "table", rename_all = "snake_case")]

@@ -49,6 +49,21 @@ pub(crate) struct StartRound {
     /// Repeats the same buyers (default: 1).
     #[serde(default = "one")]
     pub(crate) seed: u64,
+    /// A second round, which starts as soon as this one has ended. Clearing the stage before that cancels it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) then: Option<Then>,
+}
+
+/// What differs in the second of two rounds.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Then {
+    #[schema(value_type = ticketing_types::Strategy)]
+    strategy: String,
+    /// Default: that of the strategy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<ticketing_types::ChargeStrategy>)]
+    charge_strategy: Option<String>,
 }
 
 fn yes() -> bool {
@@ -60,9 +75,18 @@ fn one<T: From<u8>>() -> T {
 }
 
 impl StartRound {
+    /// Returns the request of the second round, if there is one.
+    pub(crate) fn second(&self) -> Option<Self> {
+        let Then { strategy, charge_strategy } = self.then.clone()?;
+        Some(Self { strategy, charge_strategy, then: None, ..self.clone() })
+    }
+
     /// Checks the limits, and returns the plan of the round.
     pub(crate) fn plan(&self, run: RunId) -> Result<Plan, Problem> {
         let strategy = parse_strategy(&self.strategy)?;
+        if let Some(second) = self.second() {
+            second.plan(run.clone())?;
+        }
         let mut errors = Vec::new();
         for (pointer, value, max) in [
             ("/capacity", self.capacity, CAPACITY_MAX),
@@ -120,6 +144,9 @@ pub(crate) struct RoundView {
     /// Why there is no result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
+    /// The id of the round that `request.then` has started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next: Option<String>,
 }
 
 /// The body of `GET /v1/rounds`.

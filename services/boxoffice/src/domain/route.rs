@@ -53,6 +53,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/rounds/{id}", Anyone),
     (Method::POST, "/v1/rounds", Presenter),
     (Method::PUT, "/v1/lab", Presenter),
+    (Method::GET, "/v1/room", Anyone),
     (Method::DELETE, "/v1/stage", Presenter),
     (Method::GET, "/v1/strategies", Anyone),
     (Method::GET, "/v1/scene", Anyone),

@@ -9,7 +9,8 @@ use std::sync::{Mutex, PoisonError};
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use ticketing_types::checkout::PurchaseView;
-use ticketing_types::{Buyer, EventId};
+use ticketing_types::id::shorten_uuids;
+use ticketing_types::{Buyer, EventId, IdempotencyKey, idempotency};
 
 /// How many sales are kept: as many as the largest round has.
 const KEPT_MAX: usize = 2000;
@@ -27,6 +28,8 @@ struct Sale<'a> {
     /// When it had read the stock, and when it had written it, in microseconds since 1970.
     read_us: Option<i64>,
     written_us: Option<i64>,
+    /// The locks of its key and of its payment, shortened as in the log of the lock nodes.
+    locks: Vec<String>,
 }
 
 /// The last sales of all events.
@@ -43,9 +46,11 @@ struct Kept {
 
 impl Sales {
     /// Adds a completed purchase.
-    pub(crate) fn add(&self, purchase: &PurchaseView) {
+    pub(crate) fn add(&self, purchase: &PurchaseView, key: Option<&IdempotencyKey>) {
         let timings = &purchase.timings;
         let micros = |at: Option<DateTime<Utc>>| at.map(|at| at.timestamp_micros());
+        let of_key = key.map(|key| idempotency::lock_name(&purchase.buyer, key.as_str()));
+        let locks = of_key.into_iter().chain([format!("payment/{}", purchase.id)]);
         let sale = Sale {
             event_id: &purchase.items.lines()[0].event_id,
             buyer: &purchase.buyer,
@@ -54,6 +59,7 @@ impl Sales {
             waited_us: (timings.lock_wait_ms * 1000.0) as i64,
             read_us: micros(timings.read_at),
             written_us: micros(timings.written_at),
+            locks: locks.map(|name| shorten_uuids(&name)).collect(),
         };
         let sale = serde_json::to_string(&sale).expect("plain data");
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -90,12 +96,12 @@ mod tests {
             "timings": {"total_ms": 1.0, "lock_wait_ms": 0.5, "section_ms": 1.0, "payment_ms": 1.0, "available_read": 3}});
         let purchase: PurchaseView = serde_json::from_value(purchase).expect("a purchase");
         assert_eq!(sales.since(0), (None, 0));
-        sales.add(&purchase);
+        sales.add(&purchase, None);
         let (sent, next) = sales.since(0);
         let sent: serde_json::Value = serde_json::from_str(&sent.expect("one sale")).expect("JSON");
         assert_eq!((&sent[0]["available_read"], &sent[0]["waited_us"]), (&3.into(), &500.into()));
         assert_eq!(sales.since(next), (None, 1));
-        (0..KEPT_MAX).for_each(|_| sales.add(&purchase));
+        (0..KEPT_MAX).for_each(|_| sales.add(&purchase, None));
         let (sent, next) = sales.since(0);
         assert_eq!(sent.map(|sent| sent.matches("ana").count()), Some(KEPT_MAX));
         assert_eq!(next, 2001);

@@ -72,6 +72,9 @@ pub(crate) struct ClusterView {
     pub(crate) term: u64,
     /// The leader and the voters that answer it. Without a leader, the voters that are not known to be down.
     pub(crate) connected: usize,
+    /// The ids of the leader and of the voters that answer it. Empty if no node of the highest term says that it leads.
+    #[serde(default)]
+    pub(crate) connected_ids: Vec<u64>,
     /// The members that vote.
     pub(crate) voters: usize,
     pub(crate) nodes: Vec<NodeView>,
@@ -88,12 +91,14 @@ impl ClusterView {
         let members = leading.or_else(|| newest().next()).map_or(&[][..], |status| &status.members);
         let voting = || members.iter().filter(|member| member.voter);
         let voters = if members.is_empty() { nodes.len() } else { voting().count() };
+        // A leader keeps its role when it is cut off, so the role says nothing about a majority.
+        let is_connected = |id: &u64| leading.is_some_and(|status| answers(status, *id));
+        let connected_ids: Vec<_> = voting().map(|member| member.id).filter(is_connected).collect();
         let connected = match leading {
-            // A leader keeps its role when it is cut off, so the role says nothing about a majority.
-            Some(status) => voting().filter(|member| answers(status, member.id)).count(),
+            Some(_) => connected_ids.len(),
             None => voters.saturating_sub(nodes.len() - statuses().count()),
         };
-        Self { leader, term, connected, voters, nodes }
+        Self { leader, term, connected, connected_ids, voters, nodes }
     }
 }
 
@@ -114,6 +119,9 @@ pub(crate) struct Topology {
 impl Topology {
     /// Returns what a purchase still needs; nothing if it would succeed.
     pub(crate) fn missing(&self) -> Vec<String> {
+        if self.services.is_empty() {
+            return vec!["the instances are not checked yet".to_owned()];
+        }
         let is_up = |service: &ServiceView| service.instances.iter().any(|i| i.health == Health::Up);
         let down = self.services.iter().filter(|service| !is_up(service));
         let mut missing: Vec<_> =

@@ -21,7 +21,7 @@ use crate::state::AppState;
     ),
     responses(
         (status = 200, body = EventList, description = "One page of events"),
-        (status = 400, description = "`invalid-request`: also if `after` is no event"),
+        (status = 400, description = "`invalid-request`: also if no event has the id in `after`"),
     )
 )]
 pub(super) async fn list(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {

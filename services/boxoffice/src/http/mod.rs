@@ -52,6 +52,7 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(rounds::start, rounds::list))
         .routes(routes!(rounds::show))
         .routes(routes!(lab::show))
+        .routes(routes!(stage::room))
         .routes(routes!(stage::clear))
         .routes(routes!(events::strategies))
         .routes(routes!(scene::show, scene::start))

@@ -1,5 +1,8 @@
 //! The page: files inside this program, and a policy that allows nothing else.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use axum::Router;
 use axum::http::{HeaderMap, HeaderName, Uri, header};
 use axum::response::IntoResponse;
@@ -7,6 +10,7 @@ use axum::routing::get;
 use qrcode::{QrCode, render::svg};
 use serde::Deserialize;
 use service_kit::{ApiQuery, Problem, input};
+use ticketing_types::Currency;
 
 /// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
 /// them as text, and this policy protects it if that is forgotten once.
@@ -34,24 +38,33 @@ const FILES: &[(&str, &str, &str)] = &[
     asset!(SCRIPT, "buy.js"),
     asset!(SCRIPT, "cluster.js"),
     asset!(SCRIPT, "dom.js"),
+    asset!(SCRIPT, "events.js"),
     asset!(SCRIPT, "faults.js"),
+    asset!(SCRIPT, "forms.js"),
     asset!(SCRIPT, "hall.js"),
     asset!(SCRIPT, "lab.js"),
     asset!(SCRIPT, "lane.js"),
     asset!(SCRIPT, "live.js"),
+    asset!(SCRIPT, "log-askers.js"),
     asset!(SCRIPT, "log-sale.js"),
     asset!(SCRIPT, "log-window.js"),
     asset!(SCRIPT, "log.js"),
     asset!(SCRIPT, "money.js"),
+    asset!(SCRIPT, "notice.js"),
+    asset!(SCRIPT, "price.js"),
     asset!(SCRIPT, "rounds.js"),
     asset!(SCRIPT, "sale.js"),
     asset!(SCRIPT, "scene.js"),
+    asset!(SCRIPT, "spanish-problems.js"),
+    asset!(SCRIPT, "spanish-workbench.js"),
+    asset!(SCRIPT, "spanish.js"),
     asset!(SCRIPT, "stage.js"),
     asset!(SCRIPT, "statement.js"),
     asset!(SCRIPT, "steps.js"),
     asset!(SCRIPT, "strategies.js"),
     asset!(SCRIPT, "stream.js"),
     asset!(SCRIPT, "timeline.js"),
+    asset!(SCRIPT, "verdicts.js"),
     asset!(SCRIPT, "view.js"),
     asset!(SCRIPT, "vote.js"),
     asset!(SCRIPT, "words.js"),
@@ -60,6 +73,12 @@ const FILES: &[(&str, &str, &str)] = &[
 const HTML: &str = "text/html; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 pub(super) const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+/// The decimal places of each currency. Those of the browser differ from ISO 4217, for example for COP.
+static CURRENCIES: LazyLock<String> = LazyLock::new(|| {
+    let digits: BTreeMap<_, _> = Currency::all().map(|it| (it.code(), it.minor_digits())).collect();
+    format!("export const DIGITS = {};\n", serde_json::json!(digits))
+});
 
 /// The page's routes.
 pub(super) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
@@ -86,8 +105,11 @@ async fn qr(headers: HeaderMap, ApiQuery(stage): ApiQuery<Stage>) -> Result<impl
 }
 
 async fn file(uri: Uri) -> Result<impl IntoResponse, Problem> {
-    let file = FILES.iter().find(|(path, ..)| *path == uri.path());
-    let &(_, media_type, content) = file.ok_or_else(|| Problem::not_found("the page has no such file"))?;
+    let (media_type, content) = match FILES.iter().find(|(path, ..)| *path == uri.path()) {
+        Some(&(_, media_type, content)) => (media_type, content),
+        None if uri.path() == "/assets/currencies.js" => (SCRIPT, CURRENCIES.as_str()),
+        None => return Err(Problem::not_found("the page has no such file")),
+    };
     let headers = [
         (header::CONTENT_TYPE, media_type),
         (header::CONTENT_SECURITY_POLICY, POLICY),

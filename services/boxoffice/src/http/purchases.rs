@@ -9,7 +9,7 @@ use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
-use ticketing_types::{ChargeStrategy, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
 use super::pass::pass;
 use crate::domain::room;
@@ -72,7 +72,8 @@ pub(super) async fn buy(State(state): State<AppState>, request: Request) -> Resu
         ))
     })?;
     if let Ok(purchase) = serde_json::from_slice(&body) {
-        state.sales.add(&purchase);
+        let key = request.headers.get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
+        state.sales.add(&purchase, key.and_then(|key| IdempotencyKey::parse(key).ok()).as_ref());
     }
     Ok(Response::from_parts(parts, body.into()))
 }

@@ -2,6 +2,7 @@
 //!
 //! | event | data |
 //! |---|---|
+//! | `alive` | the time in seconds since 1970, once per second |
 //! | `topology` | instances and lock cluster, as in `/v1/topology` |
 //! | `locks` | the locks with the longest queues |
 //! | `stock` | the watched event (`?event_id=`), as in `/v1/events/{id}` |
@@ -52,7 +53,7 @@ pub(super) struct Watch {
     page: Option<String>,
 }
 
-/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene` and `round`, each when it has changed, and new `sales`.
+/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene` and `round`, each when it has changed, new `sales`, and `alive` once per second.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(

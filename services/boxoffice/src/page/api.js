@@ -1,5 +1,7 @@
 // Sends requests to the front door.
 
+import { explain, ifEnglish, t } from "./words.js";
+
 let signedIn = signIn();
 // A link that is pasted into an open page does not load the page again.
 addEventListener("hashchange", () => {
@@ -17,12 +19,12 @@ async function signIn() {
     .then((response) => response.json())
     .catch(() => null);
   if (answer?.token) sessionStorage.setItem("presenter-token", answer.token);
-  else askForToken(null, answer?.detail);
+  else askForToken(null, answer?.detail, t("This link is used or too old."));
 }
 
 /** Sends a request and returns the answer. Without an answer, it returns the status 0 and does not throw. */
 export async function ask(method, path, request = {}) {
-  const { body, headers } = request;
+  const { body, headers, timeoutMs } = request;
   await signedIn;
   const token = sessionStorage.getItem("presenter-token");
   const began = performance.now();
@@ -33,6 +35,7 @@ export async function ask(method, path, request = {}) {
       headers: { ...(body === undefined ? {} : { "content-type": "application/json" }), ...(token && { authorization: `Bearer ${token}` }), ...headers },
       body: body === undefined ? undefined : JSON.stringify(body),
       cache: "no-store",
+      signal: timeoutMs && AbortSignal.timeout(timeoutMs),
     });
     const text = await response.text();
     const answer = parse(text);
@@ -44,17 +47,19 @@ export async function ask(method, path, request = {}) {
       replayed: response.headers.get("idempotent-replayed") === "true",
       servedBy: response.headers.get("served-by"),
       ms: took(),
-      words: response.ok ? "" : (answer?.detail ?? answer?.title ?? response.statusText),
+      words: response.ok ? "" : explain(slug({ body: answer }), response.status, answer),
     };
   } catch {
-    return { ok: false, status: 0, body: null, replayed: false, servedBy: null, ms: took(), words: "No answer. Is the shop still running?" };
+    return { ok: false, status: 0, body: null, replayed: false, servedBy: null, ms: took(), words: t("No answer. Is the shop still running?") };
   }
 }
 
 /** Asks for the presenter's token, except if another request has just done so. Returns whether there is a new token. */
-function askForToken(used, why) {
+function askForToken(used, detail, why = t("This needs the presenter's token.")) {
   if (sessionStorage.getItem("presenter-token") === used) {
-    const entered = prompt(`${why ?? "This needs the presenter's token."}\n\nPresenter's token:`)?.trim();
+    const where = t("The shop has printed it at its start, or has read it from PRESENTER_TOKEN. Under Docker Compose:");
+    const words = ifEnglish(detail) ?? `${why} ${where} docker compose exec boxoffice cat /secrets/presenter`;
+    const entered = prompt(`${words}\n\n${t("Presenter's token:")}`)?.trim();
     if (!entered) return false;
     sessionStorage.setItem("presenter-token", entered);
   }
@@ -63,7 +68,8 @@ function askForToken(used, why) {
 
 function parse(text) {
   try {
-    return JSON.parse(text);
+    // An amount may have more digits than a number keeps.
+    return JSON.parse(text, (name, value, read) => (name === "amount_minor" && value > Number.MAX_SAFE_INTEGER && read ? BigInt(read.source) : value));
   } catch {
     return null;
   }

@@ -2,13 +2,19 @@
 
 import { ask, freshKey, slug } from "./api.js";
 import { byId, say } from "./dom.js";
+import { explainRefusals } from "./forms.js";
+import { judgeSeat } from "./verdicts.js";
 import { whileShown } from "./view.js";
 import * as vote from "./vote.js";
 import { t, translate } from "./words.js";
 
 const REFRESH_MS = 2000;
 const RETRY_MS = 1000;
+const TIMEOUT_MS = 5000;
+/** The last reading of the room, its event, and why the reading after it has failed. */
+let room = null;
 let event = null;
+let failure = "";
 /** The last answer about this phone's purchase of the event, if there is one. */
 let answer = null;
 let isBuying = false;
@@ -19,21 +25,21 @@ const saveOrder = (eventId, order) => localStorage.setItem(`order ${eventId}`, J
 
 /** Reads the newest sale for phones, and this phone's purchase. */
 async function refresh() {
-  let found = await ask("GET", "/v1/events?limit=100");
-  let newest = found.body?.events?.find(({ id }) => id.startsWith("room-"));
-  // Many newer events may have pushed the sale out of the list.
-  if (found.ok && !newest && localStorage.getItem("room")) {
-    found = await ask("GET", `/v1/events/${localStorage.getItem("room")}`);
-    if (found.ok) newest = found.body;
-  }
-  if (!found.ok && found.status !== 404) return say(byId("sale"), t(found.words));
+  const found = await ask("GET", "/v1/room", { timeoutMs: TIMEOUT_MS });
+  failure = found.words;
+  if (!found.ok) return show();
+  // A front door that restarts forgets that the stage was cleared.
+  if (found.body.cleared_at) localStorage.setItem("cleared", found.body.cleared_at);
+  const isCleared = Date.parse(found.body.event?.created_at) < Date.parse(localStorage.getItem("cleared"));
+  const newest = isCleared ? null : found.body.event;
   if (newest?.id !== event?.id) answer = null;
-  event = newest;
-  localStorage.setItem("room", event?.id ?? "");
+  [room, event] = [found.body, newest];
   const order = event && orderOf(event.id);
   if (order?.id) {
-    const purchase = await ask("GET", `/v1/purchases/${order.id}`);
-    if (purchase.ok || !answer) answer = purchase;
+    const purchase = await ask("GET", `/v1/purchases/${order.id}`, { timeoutMs: TIMEOUT_MS });
+    if (newest.id !== event?.id) return;
+    failure = purchase.words;
+    if (purchase.ok || !answer?.ok) answer = purchase;
   } else if (order) send(event.id, order);
   show();
 }
@@ -41,7 +47,7 @@ async function refresh() {
 function show() {
   const { capacity, sold, oversold } = event ?? {};
   const stock = t("Seats: {0}. Sold: {1}.", capacity, sold) + (oversold ? ` ${t("Oversold")}: ${oversold}.` : "");
-  say(byId("sale"), event ? stock : t("The sale has not started yet."));
+  say(byId("sale"), failure || (event ? stock : t("The sale has not started yet.")));
   const [words, look, canBuy] = event ? state() : ["", "", false];
   byId("buy").hidden = !canBuy;
   byId("answer").className = look;
@@ -54,10 +60,14 @@ function state() {
   const hasSeats = event.available > 0;
   if (isBuying || status === "pending") return [t("Buying…"), "", false];
   if (status === "completed") {
-    return [timings.available_read ? t("You have seat {0}.", event.capacity - timings.available_read + 1) : t("You have a ticket."), "good", false];
+    const { look, number, times } = judgeSeat(room, timings);
+    if (look === "bad") return [t("You have seat {0}, but it was sold {1} times.", number, times), look, false];
+    const seat = number ? t("You have seat {0}.", number) : t("You have a ticket.");
+    if (look === "unsure") return [`${seat} ${t("It may have been sold again.")}`, look, false];
+    return [seat, failure ? "" : look, false];
   }
   if (status) return [t("Your purchase was cancelled."), "bad", hasSeats];
-  if (answer && slug(answer) !== "sold-out") return [t(answer.words), "bad", !orderOf(event.id)];
+  if (answer && slug(answer) !== "sold-out") return [answer.words, "bad", hasSeats && !orderOf(event.id)];
   if (hasSeats) return ["", "", true];
   return [t(event.held ? "All seats are reserved. One may become free again." : "Sold out. You have paid nothing."), "bad", false];
 }
@@ -91,6 +101,7 @@ async function send(eventId, order) {
 }
 
 translate();
+explainRefusals();
 vote.start();
 byId("buy").elements.buyer.value = localStorage.getItem("buyer") ?? "";
 byId("buy").addEventListener("submit", buy);

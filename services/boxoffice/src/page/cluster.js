@@ -1,49 +1,77 @@
 // Shows the lock cluster: its nodes, holders and waiting clients.
 
 import { byId, make, say } from "./dom.js";
-import { isolation } from "./faults.js";
+import * as faults from "./faults.js";
 import * as live from "./live.js";
+import { dismiss, shopHasAnswered } from "./notice.js";
 import { hideUnavailable } from "./strategies.js";
-import { t } from "./words.js";
+import { judgeCluster } from "./verdicts.js";
+import { ifEnglish, t } from "./words.js";
 
 const HEALTH = { up: ["good", "up"], unready: ["unsure", "not ready"], down: ["bad", "down"] };
 const cards = new Map();
+let topology;
+let isLive = false;
+let wasWell = false;
+/** Returns the nodes that another view has found silent. */
+let silent = () => [];
+let onChange = () => {};
 
-/** Whether enough nodes are connected to grant a lock. */
-export const hasMajority = ({ connected, voters }) => 2 * connected > voters;
+/** Returns the lock cluster and the verdict on it, which all views share. Returns nothing while the stream is lost. */
+export function current() {
+  if (!isLive || !topology) return undefined;
+  return { cluster: topology.cluster, majority: judgeCluster(topology.cluster, [...faults.isolated(), ...silent()]) };
+}
+
+/** Lets a view add the nodes that do not answer it, and calls `draw` whenever the verdict may have changed. */
+export function share(silentNodes, draw) {
+  [silent, onChange] = [silentNodes, draw];
+}
 
 /** Returns the CSS class of a node, and its role in words. */
-export function roleOf(status, cluster) {
+export function roleOf(status, { cluster, majority }) {
   if (!status) return ["down", t("no answer")];
-  if (status.role !== "leader") return ["", t(status.role)];
+  if (status.role !== "leader") return [majority.out.includes(status.id) ? "down" : "", t(status.role)];
   if (status.id !== cluster.leader) return ["down", t("old leader")];
-  return hasMajority(cluster) ? ["leader", t("leader")] : ["down", t("lone leader")];
+  return majority.state === "majority" ? ["leader", t("leader")] : ["down", t("lone leader")];
+}
+
+/** Returns the colour of the verdict, and the verdict in words. */
+export function describeMajority({ cluster, majority: { state, count } }) {
+  if (state === "electing") return ["unsure", t("electing a leader…")];
+  return state === "lost" ? ["bad", t("no majority: {0} of {1}", count, cluster.voters)] : ["good", t("majority: {0} of {1}", count, cluster.voters)];
 }
 
 /** Shows the nodes and services, and their summary in the line of states. */
-function showTopology({ services, cluster }) {
-  const { leader, term, nodes } = cluster;
-  nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, cluster));
+export function show() {
+  onChange();
+  const now = current();
+  if (!now) return;
+  const { services, cluster: { leader, term, nodes } } = topology;
+  nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, now));
   byId("services").replaceChildren(...services.map(serviceLine));
   const all = services.flatMap((service) => service.instances);
   const up = all.filter((instance) => instance.health === "up").length;
+  const [look, words] = describeMajority(now);
   // Without a majority, the list of locks cannot be read and is out of date.
-  byId("locks").hidden = !hasMajority(cluster);
-  if (!hasMajority(cluster)) chip("leader", "bad", t("no majority: {0} of {1}", cluster.connected, cluster.voters));
-  else chip("leader", leader ? "good" : "bad", leader ? t("node {0} leads in term {1}", leader, term) : t("electing a leader…"));
-  chip("instances", up === all.length ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));
+  byId("locks").hidden = look !== "good";
+  chip("leader", look, look === "good" ? t("node {0} leads in term {1}", leader, term) : words);
+  const isWell = look === "good" && up > 0 && up === all.length;
+  chip("instances", isWell ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));
+  if (isWell && !wasWell) dismiss("outage");
+  wasWell = isWell;
 }
 
 // The cards stay, and only their texts change: a button that is replaced loses clicks and the focus.
-function showNode({ status, hosted_by: host }, id, cluster) {
+function showNode({ status, hosted_by: host }, id, now) {
   if (!cards.has(id)) {
     const [place, role, details] = [make("small", { class: "host" }), make("span"), make("small")];
-    const card = make("li", {}, make("strong", {}, t("Node {0}", id)), place, role, details, isolation(id));
+    const card = make("li", {}, make("strong", {}, t("Node {0}", id)), place, role, details, faults.isolation(id));
     cards.set(id, { card, place, role, details });
     byId("nodes").append(card);
   }
   const { card, place, role, details } = cards.get(id);
-  const [look, words] = roleOf(status, cluster);
+  const [look, words] = roleOf(status, now);
   card.className = look;
   if (host) say(place, host === "last-ticket" ? t("with all services") : t("inside {0}", host));
   else say(place, status ? t("in its own process") : "–");
@@ -54,8 +82,8 @@ function showNode({ status, hosted_by: host }, id, cluster) {
 function serviceLine({ name, instances }) {
   const lamps = instances.map(({ health, url, detail }) => {
     const [look, words] = HEALTH[health];
-    const title = `${url} ${detail ?? ""}`.trim();
-    return make("span", { class: `lamp ${look}`, title }, health === "up" ? "●" : "○", make("span", { class: "sr" }, words));
+    const title = `${url} ${ifEnglish(detail) ?? ""}`.trim();
+    return make("span", { class: `lamp ${look}`, title }, health === "up" ? "●" : "○", make("span", { class: "sr" }, t(words)));
   });
   return make("li", {}, name, ...lamps);
 }
@@ -85,9 +113,27 @@ function chip(name, look, words) {
 
 /** Receives live updates: calls the function in `handlers` with the name of each message. */
 export function listen(handlers) {
-  for (const [name, show] of Object.entries({ topology: showTopology, locks: showLocks, ...handlers })) live.on(name, show);
-  live.on("open", hideUnavailable);
-  live.on("open", () => chip("stream", "good", t("live")));
-  live.on("error", () => chip("stream", "bad", t("reconnecting…")));
+  for (const [name, show] of Object.entries({ locks: showLocks, ...handlers })) live.on(name, show);
+  live.on("topology", (newer) => {
+    topology = newer;
+    show();
+  });
+  live.on("open", () => {
+    chip("stream", "good", t("live"));
+    dismiss();
+    hideUnavailable();
+    faults.refresh();
+  });
+  live.on("alive", () => {
+    shopHasAnswered();
+    isLive = true;
+    show();
+  });
+  live.on("error", () => {
+    chip("stream", "bad", t("reconnecting…"));
+    isLive = false;
+    show();
+  });
+  faults.onChange(show);
   live.start();
 }

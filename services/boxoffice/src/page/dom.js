@@ -29,18 +29,10 @@ export const look = (verdict) =>
   ({ pass: "good", fail: "bad", unknown: "unsure", "race reproduced": "bad", "race not reproduced": "plain" })[verdict] ?? "plain";
 
 /** Creates a coloured label for a verdict. */
-export const badge = (verdict) => make("span", { class: `verdict ${look(verdict)}` }, verdict);
+export const badge = (verdict) => make("span", { class: `verdict ${look(verdict)}` }, t(verdict));
 
 /** Formats milliseconds. */
 export const ms = (value) => (value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${Math.round(value)} ms`);
-
-/** Returns the number of decimal places of a currency. */
-export const digits = (currency) =>
-  new Intl.NumberFormat("en", { style: "currency", currency }).resolvedOptions().maximumFractionDigits;
-
-/** Formats an amount. */
-export const money = ({ amount_minor, currency }) =>
-  new Intl.NumberFormat("en", { style: "currency", currency }).format(amount_minor / 10 ** digits(currency));
 
 /** Makes all number fields refuse "1.000", which a browser reads as 1. */
 export function refuseSeparators() {

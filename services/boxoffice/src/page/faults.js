@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { byId, make, say } from "./dom.js";
 import { PAGE } from "./live.js";
-import { succeeded } from "./view.js";
+import { succeeded } from "./notice.js";
 import { t } from "./words.js";
 
 const SWITCHES = [
@@ -13,6 +13,9 @@ const SWITCHES = [
   ["lock.after-commit", "delay=100ms", "Slow lock cluster: each change of a lock takes 0.1 s longer."],
 ];
 let armed = new Set();
+/** The points at which every instance fails every time. */
+let failing = new Set();
+const listeners = [];
 /** The changes that have ended, and those in progress. A reading that overlaps with one may be out of date. */
 let changes = 0;
 let changing = 0;
@@ -39,6 +42,9 @@ export async function refresh() {
   if (!ok || changing || changes !== before) return;
   // A rule with a scope is for one event: the sale to the room has one.
   armed = new Set(body.points.filter(({ rule }) => rule && !rule.scope).map(({ point }) => point));
+  const fails = ({ rule, armed, instances }) => rule?.effect.startsWith("error") && rule.percent === 100 && !rule.scope && armed === instances;
+  failing = new Set(body.points.filter(fails).map(({ point }) => point));
+  for (const listener of listeners) listener();
   for (const box of document.querySelectorAll("#switches input")) {
     box.checked = armed.has(box.value);
     box.disabled = !body.enabled;
@@ -53,12 +59,20 @@ export async function set(point, rule) {
   const answer = await (rule ? ask("PUT", `/v1/faults/${point}?page=${PAGE}`, { body: rule }) : ask("DELETE", `/v1/faults/${point}`));
   changing--;
   changes++;
+  if (answer.ok) {
+    failing[rule?.effect?.startsWith("error") ? "add" : "delete"](point);
+    for (const listener of listeners) listener();
+  }
   // Later, so that the caller's next request comes first.
   setTimeout(refresh);
   return succeeded(answer);
 }
 
-export const isIsolated = (node) => armed.has(`raft.peer/${node}`);
+/** Returns the ids of the isolated lock nodes. */
+export const isolated = () => [...failing].filter((point) => point.startsWith("raft.peer/")).map((point) => Number(point.split("/")[1]));
+
+/** Calls `listener` whenever the faults may have changed. */
+export const onChange = (listener) => listeners.push(listener);
 
 /** Creates the button that isolates a lock node from the other nodes, and reconnects it. */
 export function isolation(node) {

@@ -3,14 +3,16 @@
 import { STRATEGIES } from "./api.js";
 import { make, say } from "./dom.js";
 import { Hall } from "./hall.js";
-import { describe, lookOf } from "./rounds.js";
+import { describe } from "./rounds.js";
+import { lookOf } from "./verdicts.js";
 import { t } from "./words.js";
 
 const isStill = matchMedia("(prefers-reduced-motion: reduce)");
 
 export class Lane {
   eventId = null;
-  since = "";
+  /** The round that runs before the one of this lane. */
+  awaited = null;
   /** The event that was cleared away. */
   dismissed = null;
   round = null;
@@ -31,10 +33,12 @@ export class Lane {
     this.button.addEventListener("click", () => run(this));
     this.status = make("p", { class: "status", role: "status" }, t("Not run yet."));
     this.caption = make("p", { class: "caption" });
+    this.earlier = make("p", { class: "earlier", hidden: true }, t("From an earlier round."));
     this.digits = ["seats", "sold", "oversold"].map((words) => make("dd", { "data-of": words }, "–"));
     const numbers = this.digits.map((digits) => make("div", {}, make("dt", {}, t(digits.dataset.of)), digits));
     this.card = make("article", { class: "card lane", "aria-label": this.strategy },
-      make("header", {}, this.select, this.button), make("dl", { class: "digits" }, ...numbers), this.status, this.hall.list, this.caption);
+      make("header", {}, this.select, this.button), make("dl", { class: "digits" }, ...numbers), this.status, this.hall.list,
+      make("div", { class: "below" }, this.caption, this.earlier));
   }
 
   get strategy() {
@@ -44,14 +48,21 @@ export class Lane {
   /** Removes the result. */
   clear(capacity = 0) {
     this.dismissed = this.eventId ?? this.dismissed;
-    this.open(null, this.strategy, capacity);
-    say(this.status, t("Not run yet."));
+    this.empty(this.strategy, capacity);
+  }
+
+  /** Shows no event. `awaited` is the round after which this lane gets one. */
+  empty(strategy, capacity, awaited = null) {
+    this.open(null, strategy, capacity);
+    this.awaited = awaited;
+    say(this.status, t(awaited ? "Waiting for the other round…" : "Not run yet."));
   }
 
   /** Starts to show another event, with an empty hall. */
   open(eventId, strategy, capacity) {
     if (eventId && this.eventId === eventId) return;
-    Object.assign(this, { eventId, capacity, sales: new Map(), reported: 0, shown: 0, round: null });
+    Object.assign(this, { eventId, capacity, sales: new Map(), reported: 0, shown: 0, round: null, awaited: null });
+    this.earlier.hidden = true;
     this.select.value = strategy;
     this.card.ariaLabel = strategy;
     this.hall.open(capacity);
@@ -101,6 +112,7 @@ export class Lane {
     [this.capacity, this.shown, isShared ? twice : over].forEach((number, at) => say(this.digits[at], this.eventId ? String(number) : "–"));
     say(this.digits[2].previousSibling, t(isShared ? "shared seats" : "oversold"));
     this.card.dataset.look = over || isShared ? "bad" : lookOf(result);
+    this.card.classList.toggle("in-progress", this.round?.status === "running");
     if (this.round) {
       const broken = result?.oversold ? t("More tickets than seats.") : twice ? t("Some buyers got the same seat.") : "";
       const words = describe(this.round, t("Every ticket has its own seat."), broken);

@@ -3,7 +3,8 @@
 import { ask, freshKey } from "./api.js";
 import { ms } from "./dom.js";
 import * as faults from "./faults.js";
-import { succeeded } from "./view.js";
+import { beginTurn } from "./log-askers.js";
+import { succeeded } from "./notice.js";
 import { t } from "./words.js";
 
 /** @typedef {(sentence: string) => void} Tell */
@@ -11,31 +12,49 @@ import { t } from "./words.js";
 /**
  * One purchase, which takes a lock in checkout, in inventory and in billing.
  * @param {Tell} tell
+ * @param {AbortSignal} cleared
  */
-export async function oneBuyer(tell) {
+export async function oneBuyer(tell, cleared) {
   const eventId = await createEvent();
-  if (eventId) tell(await buy("Ana", eventId, "raft"));
+  if (!eventId) return;
+  const endTurn = await beginTurn(eventId, "Ana");
+  tell(await buy("Ana", eventId, "raft", cleared).finally(endTurn));
 }
 
 /**
  * Ana buys, the leader is isolated, and Ben buys. They take only the event's lock, so that all entries fit on the screen.
  * @param {Tell} tell
+ * @param {AbortSignal} cleared
  */
-export async function isolateLeader(tell) {
+export async function isolateLeader(tell, cleared) {
   const eventId = await createEvent();
   if (!eventId) return;
-  tell(await buy("Ana", eventId, "unique"));
+  const endAna = await beginTurn(eventId, "Ana");
+  tell(await buy("Ana", eventId, "unique", cleared).finally(endAna));
+  const endBen = await beginTurn(eventId, "Ben");
+  const hasBought = await buyWithoutLeader(eventId, tell, cleared).finally(endBen);
+  if (!hasBought) return;
+  const audit = await ask("GET", `/v1/audit/${eventId}?wait=10s`);
+  if (!cleared.aborted && succeeded(audit)) tell(t("Audit: {0}.", t(audit.body.verdict)));
+}
+
+/**
+ * Isolates the leader, and sends Ben's purchase. Returns whether it was sent.
+ * @param {string} eventId
+ * @param {Tell} tell
+ * @param {AbortSignal} cleared
+ */
+async function buyWithoutLeader(eventId, tell, cleared) {
   // A leader appends only two entries that it cannot commit. Right after the health checks, Ben's request is one of them.
   const topology = await ask("GET", "/v1/topology?fresh=true");
-  if (!succeeded(topology)) return;
+  if (cleared.aborted || !succeeded(topology)) return false;
   const { leader } = topology.body.cluster;
-  if (!leader) return tell(t("There is no leader to isolate."));
-  if (!(await faults.set(`raft.peer/${leader}`, { effect: "error=503" }))) return;
-  const bought = buy("Ben", eventId, "unique");
+  if (!leader) tell(t("There is no leader to isolate."));
+  if (!leader || !(await faults.set(`raft.peer/${leader}`, { effect: "error=503" }))) return false;
+  const bought = buy("Ben", eventId, "unique", cleared);
   tell(t("Then node {0} was isolated.", leader));
   tell(await bought);
-  const audit = await ask("GET", `/v1/audit/${eventId}?wait=10s`);
-  if (succeeded(audit)) tell(t("Audit: {0}.", t(audit.body.verdict)));
+  return true;
 }
 
 async function createEvent() {
@@ -47,13 +66,14 @@ async function createEvent() {
  * @param {string} buyer
  * @param {string} eventId
  * @param {string} chargeStrategy
+ * @param {AbortSignal} cleared
  * @returns {Promise<string>} what has happened
  */
-async function buy(buyer, eventId, chargeStrategy) {
+async function buy(buyer, eventId, chargeStrategy, cleared) {
   const answer = await ask("POST", "/v1/purchases", {
     headers: { "idempotency-key": freshKey(), "lock-strategy": "raft", "charge-strategy": chargeStrategy },
     body: { buyer, items: [{ event_id: eventId, quantity: 1 }], card: "card_ok" },
   });
-  succeeded(answer);
+  if (!cleared.aborted) succeeded(answer);
   return t(answer.status === 201 ? "{0} got a ticket after {1}." : "{0} had no ticket after {1}.", buyer, ms(answer.ms));
 }

@@ -1,31 +1,33 @@
 // The live log: one row for each lock node, with the last entries that this node has.
 
 import { ask } from "./api.js";
-import { hasMajority, roleOf } from "./cluster.js";
+import * as cluster from "./cluster.js";
 import { make, say } from "./dom.js";
 import * as faults from "./faults.js";
-import { on } from "./live.js";
+import * as askers from "./log-askers.js";
 import { isolateLeader, oneBuyer } from "./log-sale.js";
 import { COLUMNS, LogWindow } from "./log-window.js";
 import { enable, fill, find, onPress, sleep, whileShown } from "./view.js";
 import { t } from "./words.js";
 
-/**
- * @typedef {import("./log-window.js").Entry} Entry
- * @typedef {{ id: number, role: string, term: number }} Status
- * @typedef {{ leader: number | null, connected: number, voters: number, nodes: { status?: Status }[] }} Cluster
- */
+/** @typedef {import("./log-window.js").Entry} Entry */
+/** @typedef {import("./verdicts.js").Cluster} Cluster */
 
 const REFRESH_MS = 300;
 /** During a large sale, entries pass too fast to be read. Then the view waits longer, and leaves the processor to the sale. */
 const BUSY_REFRESH_MS = 2000;
+const TIMEOUT_MS = 3000;
 const TERM_COLOURS = 4;
 /** @type {Record<string, string>} */
 const KINDS = { acquire: "acquire", grant: "grant", release: "release", expire: "expire", new_leader: "new leader", members: "members" };
 
 const shown = new LogWindow();
-/** @type {Cluster} */
-let cluster = { leader: null, connected: 0, voters: 0, nodes: [] };
+/** @type {Cluster["nodes"]} The nodes, as the last topology had them. */
+let nodes = [];
+/** @type {number[]} The nodes that did not answer the last reading. */
+let silent = [];
+/** Stops the story of a sale. */
+let story = new AbortController();
 /** @type {Map<number, HTMLElement>} */
 const rows = new Map();
 /** How many readings in a row had only new entries. */
@@ -34,31 +36,34 @@ let overruns = 0;
 async function refresh() {
   const from = shown.stuck ? `?from=${shown.stuck.entries[0].index}` : "";
   const before = shown.indexes();
-  const { body } = await ask("GET", `/v1/cluster/log${from}`);
-  shown.update(body?.nodes ?? [], cluster.nodes.flatMap(({ status }) => (status?.role === "leader" ? [status.id] : [])));
-  draw();
+  const { body } = await ask("GET", `/v1/cluster/log${from}`, { timeoutMs: TIMEOUT_MS });
+  shown.update(body?.nodes ?? [], nodes.flatMap(({ status }) => (status?.role === "leader" ? [status.id] : [])));
+  silent = body?.nodes ? ids().filter((id) => !shown.logs.some((log) => log.id === id)) : [];
+  cluster.show();
   const added = shown.indexes().filter((index) => !before.includes(index)).length;
   overruns = added >= COLUMNS - (shown.stuck?.entries.length ?? 0) ? overruns + 1 : 0;
   if (overruns > 2) await sleep(BUSY_REFRESH_MS);
 }
 
+const ids = () => nodes.map(({ status }, at) => status?.id ?? at + 1);
+
 function draw() {
-  const nodes = cluster.nodes.map(({ status }, at) => {
-    const id = status?.id ?? at + 1;
-    return { id, status, isCut: faults.isIsolated(id) || !shown.logs.some((log) => log.id === id) };
-  });
-  for (const { id, status, isCut } of nodes) {
+  const known = cluster.current();
+  nodes = known?.cluster.nodes ?? nodes;
+  if (find("#log").hidden) return;
+  const now = shown.logs.length ? known : undefined;
+  const isOut = ids().map((id) => !now || now.majority.out.includes(id));
+  ids().forEach((id, at) => {
     const row = rowOf(id);
-    const [look, role] = roleOf(status, cluster);
-    find(".node", row).className = `node ${isCut ? "down" : look}`;
+    const [look, role] = now ? cluster.roleOf(nodes[at].status, now) : ["", t("no answer")];
+    find(".node", row).className = `node ${isOut[at] ? "down" : look}`;
     say(find(".role", row), role);
     fill(find("ol", row), shown.indexes().map((index) => cell(id, index)));
-  }
-  fill(find("#links"), nodes.flatMap((a, from) => nodes.flatMap((b, to) => (from < to ? [link(from, to, a.isCut || b.isCut)] : []))));
-  const majority = find("#majority");
-  const isKnown = shown.logs.length > 0;
-  majority.dataset.look = isKnown && hasMajority(cluster) ? "good" : "bad";
-  say(majority, t(!isKnown ? "no answer" : hasMajority(cluster) ? "majority: {0} of {1}" : "no majority: {0} of {1}", cluster.connected, cluster.voters));
+  });
+  fill(find("#links"), isOut.flatMap((a, from) => isOut.flatMap((b, to) => (from < to ? [link(from, to, a || b)] : []))));
+  const [look, words] = now ? cluster.describeMajority(now) : ["bad", t("no answer")];
+  find("#majority").dataset.look = look;
+  say(find("#majority"), words);
   say(find("#log-lesson"), lesson());
 }
 
@@ -93,13 +98,15 @@ function cell(node, index) {
   const { term, committed, action, more } = entry;
   const old = shown.replacedBy(node, entry);
   const name = action?.name?.replace(/^(purchase\/|payment\/).*(.{4})$/, "$1…$2").replace(/^(.{10}).{2,}(.{4})$/, "$1…$2");
+  const [service, buyer] = askers.askerOf(entry, shown.logs);
   return make("li", { class: `entry term-${term % TERM_COLOURS} ${committed ? "committed" : "hollow"}`, "data-index": index },
     make("small", {}, make("span", {}, `#${index} `), make("span", {}, t("term {0}", term))),
     old && make("del", {}, kindOf(old)),
     make("b", {}, kindOf(entry)),
+    service ? make("span", { class: "asker", title: buyer }, buyer ? `${service} · ${buyer}` : service) : null,
     name && make("span", { class: "name" }, name),
     action?.token ? make("span", {}, t("token {0}", action.token)) : null,
-    make("small", { class: "copies" }, make("b", {}, t("{0} of {1}", shown.copies(entry), cluster.nodes.length)), more ? make("span", {}, t("{0} more", more)) : null),
+    make("small", { class: "copies" }, make("b", {}, t("{0} of {1}", shown.copies(entry), nodes.length)), more ? make("span", {}, t("{0} more", more)) : null),
     committed ? null : make("span", { class: "sr" }, t("not committed")));
 }
 
@@ -114,7 +121,7 @@ const kindOf = ({ action }) => t(action ? KINDS[action.kind] : "routine");
  */
 function link(from, to, isCut) {
   const line = make("i", { class: isCut ? "cut" : "" });
-  for (const [name, value] of Object.entries({ from, span: to - from, nodes: cluster.nodes.length })) line.style.setProperty(`--${name}`, value);
+  for (const [name, value] of Object.entries({ from, span: to - from, nodes: nodes.length })) line.style.setProperty(`--${name}`, value);
   return line;
 }
 
@@ -125,8 +132,9 @@ function lesson() {
   return t("An entry counts when a majority of the nodes has it.");
 }
 
-/** Removes the story of the last sale. */
+/** Ends the last sale, and removes its story. */
 export function clear() {
+  story.abort();
   shown.stuck = undefined;
   say(find("#log-story"), "");
 }
@@ -138,10 +146,13 @@ export function start() {
       for (const each of sales.keys()) enable(each, false);
       shown.moveOn();
       say(find("#log-story"), "");
-      await sell((sentence) => find("#log-story").append(`${sentence} `));
+      story = new AbortController();
+      const { signal } = story;
+      await sell((sentence) => signal.aborted || find("#log-story").append(`${sentence} `), signal);
       for (const each of sales.keys()) enable(each, true);
     });
   }
-  on("topology", (topology) => { cluster = topology.cluster; });
+  askers.start();
+  cluster.share(() => (find("#log").hidden ? [] : silent), draw);
   whileShown(find("#log"), REFRESH_MS, refresh);
 }

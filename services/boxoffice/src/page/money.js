@@ -2,9 +2,11 @@
 
 import { ask } from "./api.js";
 import { say } from "./dom.js";
-import { describe, lookOf, play } from "./rounds.js";
+import { succeeded } from "./notice.js";
+import { describe, play } from "./rounds.js";
 import { statement } from "./statement.js";
-import { enable, fill, find, onPress, succeeded, whileShown } from "./view.js";
+import { lookOf, sideBySide } from "./verdicts.js";
+import { enable, fill, find, onPress, whileShown } from "./view.js";
 import { nameOf, t } from "./words.js";
 
 /** @typedef {import("./rounds.js").Round} Round */
@@ -72,9 +74,10 @@ export function isDoubleClick({ request }) {
   return request.clicks === 2 && request.buyers === BUYERS && sides.some(({ strategy }) => strategy === request.charge_strategy);
 }
 
-/** @param {Round[]} rounds the newest first */
+/** @param {Round[]} rounds the oldest first */
 export function show(rounds) {
-  for (const side of sides) side.show(rounds.find((round) => isDoubleClick(round) && round.request.charge_strategy === side.strategy));
+  const shown = sideBySide(rounds.filter(isDoubleClick), (request) => sides.findIndex(({ strategy }) => strategy === request.charge_strategy));
+  sides.forEach((side, at) => side.show(shown[at]));
 }
 
 export function start() {
@@ -85,10 +88,9 @@ export function start() {
       side.dismissed = side.round?.id ?? side.dismissed;
       side.show(undefined);
     }
-    for (const { strategy } of sides) {
-      // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents no charge.
-      if (!succeeded(await play({ strategy: "raft", charge_strategy: strategy, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS }))) break;
-    }
+    // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents no charge.
+    const [first, then] = sides.map(({ strategy }) => ({ strategy: "raft", charge_strategy: strategy }));
+    succeeded(await play({ ...first, then, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS }));
     enable(button, true);
   });
   whileShown(find("#money"), REFRESH_MS, () => Promise.all(sides.map((side) => side.readStatements())));

@@ -1,20 +1,20 @@
 // Runs a round, and puts its state into words. Whether all went well is the server's verdict: the page does not decide it.
 
 import { ask } from "./api.js";
+import { lookOf } from "./verdicts.js";
 import { sleep } from "./view.js";
-import { t } from "./words.js";
+import { ifEnglish, t } from "./words.js";
 
 /**
  * @typedef {object} Round
  * @property {string} id
  * @property {string} event_id
  * @property {string} status
- * @property {{ buyers: number, clicks: number, strategy: string, charge_strategy?: string }} request
+ * @property {import("./verdicts.js").Request} request
  * @property {{ phase: string, answered: number, expected: number }} progress
- * @property {Result} [result]
+ * @property {import("./verdicts.js").Result} [result]
  * @property {string} [detail]
- *
- * @typedef {{ verdict: string, reason: string } & Record<"sold" | "capacity" | "oversold" | "double_charged" | "unserved", number>} Result
+ * @property {string} [next] the second round that `request.then` has started
  */
 
 const POLL_MS = 300;
@@ -29,30 +29,24 @@ const PHASES = {
 };
 
 /**
- * Runs a round to its end. Returns the last answer.
+ * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a reload does not
+ * lose it. Returns the last answer.
  * @param {object} request
- * @returns {Promise<{ ok: boolean, words: string }>}
+ * @returns {Promise<{ ok: boolean, status: number, words: string }>}
  */
 export async function play(request) {
   // No test purchase first: the buyers themselves shall meet an election.
   let answer = await ask("POST", "/v1/rounds", { body: { ...request, retry_storm: false, probe: false } });
   if (!answer.ok) return answer;
-  const { id } = answer.body;
-  while (answer.body?.status === "running" || answer.status === 0) {
+  let { id } = answer.body;
+  while (answer.body?.status === "running" || answer.body?.next || answer.status === 0) {
+    id = answer.body?.next ?? id;
     await sleep(POLL_MS);
     answer = await ask("GET", `/v1/rounds/${id}`);
+    // The stage was cleared, or the front door has restarted.
+    if (answer.status === 404) return { ...answer, ok: true };
   }
   return answer;
-}
-
-/**
- * Returns the colour of a result: none while there is no result.
- * @param {Result} [result]
- */
-export function lookOf(result) {
-  if (!result) return "";
-  if (["fail", "race reproduced"].includes(result.verdict)) return "bad";
-  return result.verdict === "unknown" || result.unserved ? "unsure" : "good";
 }
 
 /**
@@ -64,7 +58,7 @@ export function lookOf(result) {
  */
 export function describe({ status, progress, result, detail }, kept, broken) {
   if (status === "running") return t(PHASES[progress.phase], progress.answered, progress.expected);
-  if (!result) return detail ?? status;
+  if (!result) return ifEnglish(detail) ?? t(status === "skipped" ? "This strategy is not available." : "The round could not finish.");
   if (lookOf(result) === "good") return result.verdict === "pass" ? kept : `${kept} ${t("This strategy does not promise it.")}`;
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
   return result.unserved ? t("Buyers without a ticket or a refusal: {0}.", result.unserved) : t("The audit has no verdict.");

@@ -1,24 +1,26 @@
 // Shows events and their seats, and buys tickets.
 
 import { STRATEGIES, ask, freshKey, slug } from "./api.js";
-import { byId, digits, make, money, ms, say } from "./dom.js";
-import { t } from "./words.js";
+import { DIGITS } from "./currencies.js";
+import { byId, make, ms, say } from "./dom.js";
+import * as events from "./events.js";
+import { money, readPrice } from "./price.js";
+import { ifEnglish, t } from "./words.js";
 
 const ANSWERS_MAX = 40;
 let key = freshKey();
 let eventId = freshKey();
 let keyUsed = false;
 let watched = "";
-let onWatch = () => {};
 
 /** Connects the forms. `watch(id)` is called when the user selects an event. */
 export async function start(watch) {
-  onWatch = watch;
+  const currencies = byId("create").elements.currency;
+  currencies.append(...Object.keys(DIGITS).map((code) => make("option", { selected: code === "EUR" }, code)));
   for (const select of document.querySelectorAll("select.strategies")) {
     select.append(...STRATEGIES.map(([name, words]) => make("option", { value: name, selected: name === "raft" }, t(words))));
   }
   say(byId("key"), key);
-  byId("events").addEventListener("change", (e) => choose(e.target.value));
   byId("create").addEventListener("submit", create);
   byId("create").addEventListener("input", () => byId("create").elements.price.setCustomValidity(""));
   byId("buy").addEventListener("submit", (e) => { e.preventDefault(); buy(1); });
@@ -29,33 +31,11 @@ export async function start(watch) {
     // A key belongs to one request, so a changed request needs a new key.
     byId("buy").elements[field].addEventListener("change", newKey);
   }
-  await refresh();
-  const remembered = new URLSearchParams(location.search).get("event");
-  const known = [...byId("events").options].map((option) => option.value).filter(Boolean);
-  choose(remembered && known.includes(remembered) ? remembered : (known[0] ?? ""));
-  if (known.length === 0) byId("create-box").open = true;
-}
-
-/** Updates the list of events. */
-export async function refresh() {
-  const answer = await ask("GET", "/v1/events?limit=100");
-  // Rounds create more events for repeated requests. Hide them.
-  const events = (answer.body?.events ?? []).filter(({ id }) => !/^(storm|probe)-/.test(id));
-  const options = events.map((event) => make("option", { value: event.id }, `${event.name} · ${event.capacity} ${t("seats")}`));
-  const none = make("option", { value: "" }, t(answer.ok ? "No events yet. Create one." : answer.words));
-  byId("events").replaceChildren(...(options.length ? options : [none]));
-  if (watched) byId("events").value = watched;
-  byId("audit-events").replaceChildren(...events.map((event) => make("option", { value: event.id }, event.name)));
-}
-
-function choose(id) {
-  watched = id;
-  byId("events").value = id;
-  byId("stock").hidden = !id;
-  const query = new URLSearchParams(location.search);
-  if (id) query.set("event", id);
-  history.replaceState(null, "", `?${query}${location.hash}`);
-  onWatch(id);
+  await events.start((id) => {
+    watched = id;
+    byId("stock").hidden = true;
+    watch(id);
+  });
 }
 
 async function create(submit) {
@@ -77,40 +57,12 @@ async function create(submit) {
   // Without a clear answer, the event may exist. Then the next try must use the same id.
   if (answer.status > 0 && answer.status < 500) eventId = freshKey();
   if (!answer.ok) {
-    show(answer, "create the event");
+    show(answer, t("Create the event"));
     return;
   }
   byId("create-box").open = false;
-  await refresh();
-  choose(answer.body.id);
+  events.open(answer.body);
   newKey();
-}
-
-/**
- * Reads a price in English or Spanish notation: 1200.5, 1,200.50, 1.200,50 or 1 200,50.
- * @param {string} typed
- * @param {string} currency
- * @returns {{ minor?: number, refusal?: string }} the amount in minor units, or why there is none
- */
-function readPrice(typed, currency) {
-  const text = typed.trim().replace(/\s/g, " ");
-  const places = digits(currency);
-  const plain = /^(?=.*\d)(?<whole>\d*)(?:[.,](?<fraction>\d*))?$/.exec(text);
-  const grouped = /^(?<whole>[1-9]\d{0,2}([., '])\d{3}(?:\2\d{3})*)(?:(?!\2)[.,](?<fraction>\d*))?$/.exec(text);
-  let reading = plain ?? grouped;
-  if (!reading) return { refusal: t("Write the price as a number of 0 or more, such as 49.90.") };
-  // 1,200 has two readings. One is chosen only if the language of the page and the currency agree on it.
-  if (plain && grouped) {
-    const hasDecimalSign = text.includes(document.documentElement.lang === "es" ? "," : ".");
-    if (hasDecimalSign !== (places === 3)) {
-      return { refusal: t("{0} can be read in two ways. If you mean {1}, write it like that.", text, text.replace(/\D/, "")) };
-    }
-    reading = hasDecimalSign ? plain : grouped;
-  }
-  const fraction = (reading.groups.fraction ?? "").replace(/0+$/, "");
-  if (fraction.length > places) return { refusal: t("{0} has {1} decimal places.", currency, places) };
-  const minor = Number(reading.groups.whole.replace(/\D/g, "") + fraction.padEnd(places, "0"));
-  return Number.isSafeInteger(minor) ? { minor } : { refusal: t("This price is too high.") };
 }
 
 function newKey() {
@@ -129,7 +81,7 @@ function buy(times) {
 async function send(times) {
   const form = byId("buy").elements;
   if (!watched) {
-    show({ ok: false, status: 0, ms: 0, words: t("Create an event first.") }, "buy");
+    show({ ok: false, status: 0, ms: 0, words: t("Create an event first.") }, t("Buy"));
     return;
   }
   const order = {
@@ -140,7 +92,7 @@ async function send(times) {
       card: form.card.value,
     },
   };
-  const label = `key ${key.slice(0, 6)}… · ${form.strategy.value}`;
+  const label = `${t("key {0}", key.slice(0, 6))}… · ${form.strategy.value}`;
   keyUsed = true;
   byId("buy-again").disabled = false;
   const sent = Array.from({ length: times }, () => ask("POST", "/v1/purchases", order).then((answer) => show(answer, label)));
@@ -153,12 +105,12 @@ function show(answer, label) {
   const waiting = answer.status === 202 || answer.status === 503 || slug(answer) === "purchase-in-progress";
   const kind = answer.status === 201 ? "good" : waiting ? "unsure" : "bad";
   const name = slug(answer);
-  const words = answer.status === 0 ? t("no answer") : `${answer.status} ${name || (answer.status === 201 ? t("sold") : "")}`;
+  const words = answer.status === 0 ? t("no answer") : `${answer.status} ${ifEnglish(name) || (answer.status === 201 ? t("sold") : "")}`;
   list.prepend(
     make("li", { class: kind },
-      make("span", { class: "status" }, words),
+      make("span", { class: "status", title: name }, words),
       make("span", { class: "when" }, label),
-      answer.replayed ? make("span", { class: "tag" }, "replayed") : make("span", { class: "when" }, ms(answer.ms)),
+      answer.replayed ? make("span", { class: "tag" }, t("replayed")) : make("span", { class: "when" }, ms(answer.ms)),
       make("span", { class: "detail" }, sentence(answer)),
     ),
   );
@@ -167,7 +119,9 @@ function show(answer, label) {
 
 function sentence(answer) {
   const { body, servedBy } = answer;
-  if (!answer.ok) return t(answer.words);
+  // The list keeps its answers, so this one must stay true when the shop is back.
+  if (answer.status === 0 && answer.ms) return t("The result is not known. Send the same request again.");
+  if (!answer.ok) return answer.words;
   if (answer.status === 202) return t("Not finished yet. The shop continues. Send it again with the same key to see the result.");
   const tickets = body?.tickets?.length ?? 0;
   const wait = body?.timings ? `, ${t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1))}` : "";
@@ -192,5 +146,5 @@ export function showStock(event) {
   for (const [name, count] of Object.entries(widths)) {
     byId("stock-bar").querySelector(`.${name}`).style.width = `${(100 * count) / seats}%`;
   }
-  byId("stock-bar").setAttribute("aria-label", `${sold} sold, ${held} on hold, ${available} available, ${oversold} oversold, of ${capacity} seats`);
+  byId("stock-bar").setAttribute("aria-label", t("{0} sold, {1} on hold, {2} available, {3} oversold, of {4} seats", sold, held, available, oversold, capacity));
 }

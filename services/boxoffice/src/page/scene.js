@@ -1,11 +1,19 @@
 // A scene, as `/v1/scene` describes it, and its sentences. The stage and the phones use them.
 
-import { t } from "./words.js";
+import { explain, ifEnglish, t } from "./words.js";
 
 /**
  * @typedef {{ step: string, token?: number | null, available?: number, version?: number, is_used?: boolean }} Step
- * @typedef {{ started: number, steps: Step[], keep_alive: string, loses_reply: boolean, answer: string | null }} Column
  * @typedef {{ challenge: string, protection: string, payment_key: string }} Setup
+ *
+ * @typedef {object} Column
+ * @property {number} started
+ * @property {Step[]} steps
+ * @property {(number | null)[]} numbers the place of each step among those of both purchases
+ * @property {string | null} sql
+ * @property {string} keep_alive
+ * @property {boolean} loses_reply
+ * @property {string | null} answer
  *
  * @typedef {object} Scene
  * @property {string} event_id
@@ -22,6 +30,9 @@ export const STEPS = ["lock", "read", "write", "unlock", "charge"];
 
 /** @param {Setup} setup */
 export const isAboutSeats = ({ challenge }) => challenge === "sell-twice";
+
+/** @param {Setup} setup */
+export const buyersOf = (setup) => ["Ana", isAboutSeats(setup) ? "Ben" : "Ana"];
 
 /** @param {Setup} setup */
 export const hasLock = ({ protection }) => protection.startsWith("raft");
@@ -92,6 +103,20 @@ function finished(setup, column, { step, token, available, version, is_used: isU
 }
 
 /**
+ * Returns the line of a write that has decided, which is its last one, as its conditions. Each has its keyword, its text,
+ * and whether it has refused the write.
+ * @param {string} sql
+ * @param {Step} write
+ * @returns {[string, string, boolean][]}
+ */
+export function decidingLine(sql, { step }) {
+  const parts = sql.slice(sql.lastIndexOf("\n") + 1).trim().split(/ (?=and )/);
+  // The services find out whether the token was too old. Otherwise only the last condition can fail.
+  const failed = step === "refused_token" ? parts.find((part) => part.includes("$token")) : parts.at(-1);
+  return parts.map((part) => [part.replace(/ .*/, " "), part.replace(/^\S+ /, ""), step !== "written" && part === failed]);
+}
+
+/**
  * Returns the answer that the buyer got.
  * @param {Column} column
  * @returns {string}
@@ -100,5 +125,6 @@ export function describeAnswer({ answer, started }) {
   if (answer === "ticket") return t(started === STEPS.length ? "Gets a ticket" : "Gets the same ticket");
   if (answer === "sold-out") return t("Sold out");
   if (answer === "purchase-in-progress") return t("Already in progress");
-  return answer ?? "";
+  if (answer === "pending") return t("Not finished yet");
+  return answer ? (ifEnglish(answer) ?? explain(answer)) : "";
 }

@@ -4,14 +4,17 @@ import { ask, freshKey } from "./api.js";
 import { listen } from "./cluster.js";
 import { byId, make, say, switchTheme, refuseSeparators } from "./dom.js";
 import * as faults from "./faults.js";
+import { explainRefusals } from "./forms.js";
 import { showLab } from "./lab.js";
 import { Lane } from "./lane.js";
 import * as log from "./log.js";
 import * as money from "./money.js";
-import { lookOf, play } from "./rounds.js";
+import { dismiss, succeeded } from "./notice.js";
+import { play } from "./rounds.js";
 import * as steps from "./steps.js";
 import * as timeline from "./timeline.js";
-import { succeeded, whileShown } from "./view.js";
+import { lookOf, sideBySide } from "./verdicts.js";
+import { whileShown } from "./view.js";
 import { t, translate } from "./words.js";
 
 /** These strategies can sell a seat twice. Their rounds are on the left. */
@@ -21,58 +24,74 @@ const FAULTS_REFRESH_MS = 2000;
 const KEPT_EVENTS = 40;
 const lanes = [WEAK, SAFE].map((strategies) => new Lane(strategies, strategies === SAFE, (lane) => run([lane])));
 const rounds = new Map();
+/** The sales to the phones, in the shape of rounds. */
+const rooms = new Map();
 const sales = new Map();
 let clearedAt;
 
-const newestFirst = () => [...rounds.values()].sort((a, b) => b.started_at.localeCompare(a.started_at));
-const aboutSeats = () => newestFirst().filter((round) => !money.isDoubleClick(round));
-const laneOf = (strategy) => lanes[WEAK.includes(strategy) ? 0 : 1];
+/** Returns those that began after the stage was cleared, the oldest first. A round in progress outlasts "Clear". */
+function onStage(all) {
+  const began = (round) => Date.parse(round.started_at);
+  return [...all].filter((round) => !clearedAt || began(round) >= Date.parse(clearedAt)).sort((a, b) => began(a) - began(b));
+}
+const aboutSeats = () => onStage(rounds.values()).filter((round) => !money.isDoubleClick(round));
+const sideOf = ({ strategy }) => (WEAK.includes(strategy) ? 0 : 1);
+const isRunning = (round) => round?.status === "running";
 
 // --- rounds ---
 
-/** Reads all rounds, and shows the newest one of each side. */
+/** Reads all rounds, and shows them. */
 async function readRounds() {
+  const running = [...rounds.values()].filter(isRunning);
   const { ok, body } = await ask("GET", "/v1/rounds");
   if (!ok) return;
-  const isRunning = (id) => rounds.get(id)?.status === "running";
   // After a restart, the front door does not know its old rounds. A round that was interrupted has no result.
-  for (const id of rounds.keys()) if (isRunning(id) && !body.rounds.some((round) => round.id === id)) rounds.delete(id);
-  for (const round of body.rounds) if (!rounds.has(round.id) || isRunning(round.id)) rounds.set(round.id, round);
-  for (const lane of lanes) {
-    const newest = aboutSeats().find((round) => laneOf(round.request.strategy) === lane);
-    if (newest) showRound(newest);
-  }
-  showScores();
+  for (const { id } of running) if (!body.rounds.some((round) => round.id === id)) rounds.delete(id);
+  body.rounds.forEach(remember);
+  showRounds();
 }
 
 function receiveRound(round) {
   const isNew = !rounds.has(round.id);
-  rounds.set(round.id, round);
-  if (!money.isDoubleClick(round)) showRound(round);
-  showScores();
+  remember(round);
   // The round before, or its last message, was missed if the next one started at once.
   if (isNew) readRounds();
+  showRounds();
+  if (!isRunning(round)) dismiss("round");
 }
 
-function showRound(round) {
-  const { strategy, capacity } = round.request;
-  const lane = laneOf(strategy);
-  show(lane, round.event_id, strategy, capacity, round.started_at);
-  if (lane.eventId === round.event_id) lane.report(round, lane === lanes[0] && byId("send").elements.guess.value);
+/** Messages and answers arrive in any order, so a finished round stays finished. */
+function remember(round) {
+  if (!rounds.has(round.id) || isRunning(rounds.get(round.id))) rounds.set(round.id, round);
 }
 
-/** Shows an event, except if the lane shows one that began later. */
-function show(lane, eventId, strategy, capacity, since) {
-  if (lane.since > since || lane.dismissed === eventId) return;
-  lane.since = since;
-  lane.open(eventId, strategy, capacity);
-  lane.add(sales.get(eventId) ?? []);
+function showRounds() {
+  const shown = sideBySide(onStage([...aboutSeats(), ...rooms.values()]), sideOf);
+  lanes.forEach((lane, at) => showLane(lane, shown[at], shown[1 - at]));
+  showScores();
   showTimeline();
 }
 
+function showLane(lane, round, other) {
+  if (!round) {
+    const then = isRunning(other) && other.request.then;
+    if (then && lanes[sideOf(then)] === lane) {
+      if (lane.awaited !== other.id) lane.empty(then.strategy, other.request.capacity, other.id);
+    } else if (lane.eventId || lane.awaited) lane.empty(lane.strategy, 0);
+    return;
+  }
+  if (lane.dismissed === round.event_id) return;
+  lane.open(round.event_id, round.request.strategy, round.request.capacity);
+  lane.add(sales.get(round.event_id) ?? []);
+  lane.earlier.hidden = !other || isRunning(round) || round.next === other.id || onStage([round, other])[0] !== round;
+  // The phones are offered only the newest room.
+  if (rooms.has(round.id)) say(lane.status, t(onStage(rooms.values()).at(-1) === round ? "The room buys." : "This sale has ended."));
+  else lane.report(round, lane === lanes[0] && byId("send").elements.guess.value);
+}
+
 function showScores() {
-  money.show(newestFirst());
-  const rows = aboutSeats().map(({ request, event_id: event, status, result }) => {
+  money.show(onStage(rounds.values()));
+  const rows = aboutSeats().reverse().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
     const numbers = result ? [result.sold, result.oversold, Math.round(result.purchases_per_s)] : [t(status), "", ""];
     const audit = make("a", { href: `/workbench?event=${event}#audit` }, t(result?.verdict ?? "Audit"));
@@ -88,14 +107,12 @@ async function run(which) {
   const form = byId("send").elements;
   if (!byId("send").reportValidity()) return;
   setBusy(true);
-  const strategies = which.map((lane) => lane.strategy);
+  const [first, then] = which.map(({ strategy }) => ({ strategy }));
   for (const lane of which) {
     lane.clear(Number(form.capacity.value));
-    say(lane.status, t("Waiting for the other round…"));
+    say(lane.status, t(lane === which[0] ? "Creating the event…" : "Waiting for the other round…"));
   }
-  for (const strategy of strategies) {
-    if (!succeeded(await play({ strategy, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) }))) break;
-  }
+  succeeded(await play({ ...first, then, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) }));
   await readRounds();
   for (const lane of which) if (!lane.eventId) lane.clear();
   setBusy(false);
@@ -107,19 +124,23 @@ function setBusy(isBusy) {
 
 /** Empties the stage when the presenter has cleared it, in this tab or in another one. */
 function receiveCleared(at) {
-  if (at && clearedAt !== undefined && at !== clearedAt) {
-    rounds.clear();
-    sales.clear();
-    for (const lane of lanes) {
-      lane.select.selectedIndex = 0;
-      lane.clear();
-    }
-    byId("send").reset();
-    log.clear();
-    showScores();
-    showPanel();
+  const isNew = at && clearedAt !== undefined && at !== clearedAt;
+  // A front door that has restarted does not know the time.
+  clearedAt = at ?? clearedAt ?? null;
+  if (!isNew) return;
+  for (const kept of [rounds, rooms]) {
+    const staying = onStage(kept.values());
+    for (const [id, round] of kept) if (!staying.includes(round)) kept.delete(id);
   }
-  clearedAt = at;
+  for (const lane of lanes) {
+    lane.select.selectedIndex = 0;
+    lane.empty(lane.strategy, 0);
+  }
+  byId("send").reset();
+  for (const view of [log, steps]) view.clear();
+  dismiss();
+  faults.refresh();
+  showRounds();
 }
 
 // --- sales ---
@@ -159,9 +180,8 @@ async function showRoom(id) {
   const { ok, body } = await ask("GET", `/v1/events/${id}`);
   const strategy = id.slice("room-".length, id.lastIndexOf("-"));
   if (!ok) return;
-  const lane = laneOf(strategy);
-  show(lane, id, strategy, body.capacity, body.created_at);
-  if (lane.eventId === id) say(lane.status, t("The room buys."));
+  rooms.set(id, { id, event_id: id, started_at: body.created_at, request: { strategy, capacity: body.capacity } });
+  showRounds();
 }
 
 // --- panels ---
@@ -188,8 +208,11 @@ function showPanel() {
 translate();
 switchTheme();
 refuseSeparators();
+explainRefusals();
 for (const part of [faults, money, log, steps]) part.start();
-for (const id of ["cluster", "faults", "log"]) whileShown(byId(id), FAULTS_REFRESH_MS, faults.refresh);
+// The line of states counts isolated nodes in every view, so it must learn when they are back.
+const needsFaults = () => faults.isolated().length || ["cluster", "faults", "log"].some((id) => !byId(id).closest("[hidden]"));
+whileShown(document.body, FAULTS_REFRESH_MS, async () => needsFaults() && faults.refresh());
 byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
 byId("lanes").addEventListener("change", showTimeline);
 byId("lanes").append(...lanes.map((lane) => lane.card));

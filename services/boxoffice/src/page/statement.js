@@ -1,10 +1,11 @@
 // A buyer's card statement. It is red if it has more than one charge.
 
-import { make, money } from "./dom.js";
+import { make } from "./dom.js";
+import { money } from "./price.js";
 import { t } from "./words.js";
 
 /**
- * @typedef {{ amount_minor: number, currency: string }} Money
+ * @typedef {import("./price.js").Money} Money
  * @typedef {{ buyer: string, charges: Money[] }} Statement
  */
 

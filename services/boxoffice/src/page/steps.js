@@ -3,9 +3,10 @@
 import { ask } from "./api.js";
 import { figure, make, say } from "./dom.js";
 import { PAGE, on } from "./live.js";
-import { STEPS, describeAnswer, describeStep, hasLock, isAboutSeats, questionOf, resultOf } from "./scene.js";
+import { dismiss, succeeded } from "./notice.js";
+import { STEPS, buyersOf, decidingLine, describeAnswer, describeStep, hasLock, isAboutSeats, questionOf, resultOf } from "./scene.js";
 import { statement } from "./statement.js";
-import { enable, fill, find, onPress, succeeded } from "./view.js";
+import { enable, fill, find, onPress } from "./view.js";
 import { t } from "./words.js";
 
 /**
@@ -15,7 +16,7 @@ import { t } from "./words.js";
  */
 
 /** @type {Column} */
-const NOT_STARTED = { started: 0, steps: [], keep_alive: "normal", loses_reply: false, answer: null };
+const NOT_STARTED = { started: 0, steps: [], numbers: [], sql: null, keep_alive: "normal", loses_reply: false, answer: null };
 const view = find("#steps");
 const selects = [...view.querySelectorAll("select")];
 /** @type {Scene | null} */
@@ -62,6 +63,8 @@ async function act(action) {
 /** @param {{ revision: number, scene: Scene | null }} newer */
 function receive(newer) {
   if (newer.revision < revision) return;
+  // A refused action may fit the scene now.
+  if (JSON.stringify(newer.scene?.columns) !== JSON.stringify(scene?.columns)) dismiss("scene");
   ({ revision, scene } = newer);
   draw();
 }
@@ -69,7 +72,7 @@ function receive(newer) {
 function draw() {
   const setup = scene?.setup ?? chosen();
   const columns = scene?.columns ?? [NOT_STARTED, NOT_STARTED];
-  const names = isAboutSeats(setup) ? ["Ana", "Ben"] : [1, 2].map((click) => t("click {0}", click));
+  const names = isAboutSeats(setup) ? buyersOf(setup) : [1, 2].map((click) => t("click {0}", click));
   // The menus label what is on the screen, also if another tab has started it.
   if (!queued) for (const select of selects) select.value = setup[/** @type {keyof Setup} */ (select.name)];
   view.ariaBusy = String(queued > 0 || columns.some(isBusy));
@@ -96,9 +99,20 @@ function drawColumn(card, setup, column, name) {
   enable(find("button", card), !column.answer && !isBusy(column));
   fill(find("ol", card), STEPS.map((step, at) => {
     const [words, state] = describeStep(setup, column, at);
-    return make("li", { class: at === 0 && column.keep_alive === "expired" ? "expired" : state }, make("b", {}, t(step)), make("span", {}, words));
+    return make("li", { class: at === 0 && column.keep_alive === "expired" ? "expired" : state },
+      make("i", { class: "order" }, String(column.numbers[at] ?? "")), make("b", {}, t(step)), make("span", {}, words),
+      step === "write" && column.sql ? sqlLine(column.sql, column.steps[at]) : null);
   }));
   say(find(".answer", card), describeAnswer(column));
+}
+
+/**
+ * @param {string} sql
+ * @param {import("./scene.js").Step} write
+ */
+function sqlLine(sql, write) {
+  const conditions = decidingLine(sql, write).flatMap(([keyword, text, hasFailed]) => [" ", make("samp", {}, keyword, hasFailed ? make("mark", {}, text) : text)]);
+  return make("code", { title: sql.trim().replace(/\n +/g, "\n") }, ...conditions.slice(1));
 }
 
 function drawRow() {
@@ -132,6 +146,13 @@ function drawVote(setup) {
   const hint = !scene ? "No scene is running. Reset starts one." : scene.votes.is_closed ? "The vote is closed." : "Vote at {0}";
   say(find("#result"), result || t(hint, `${location.host}/buy`));
   find("#result").dataset.look = look;
+}
+
+/** Returns the menus to their first choices. */
+export function clear() {
+  if (scene || queued) return;
+  for (const select of selects) select.selectedIndex = 0;
+  draw();
 }
 
 export function start() {

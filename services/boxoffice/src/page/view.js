@@ -1,7 +1,4 @@
-// What the views of the stage have in common: elements, errors, and work that runs only while a view is shown.
-
-import { say } from "./dom.js";
-import { t } from "./words.js";
+// What the views of the stage have in common: elements, and work that runs only while a view is shown.
 
 /**
  * Returns an element that the HTML must have.
@@ -13,15 +10,6 @@ export function find(selector, parent = document) {
   const element = parent.querySelector(selector);
   if (element instanceof HTMLElement) return element;
   throw new Error(`the page has no ${selector}`);
-}
-
-/**
- * Shows why a request has failed, or removes the last error if it has succeeded. Returns whether it has.
- * @param {{ ok: boolean, words: string }} answer
- */
-export function succeeded({ ok, words }) {
-  say(find("#notice"), ok ? "" : t(words));
-  return ok;
 }
 
 /**

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::response::sse::Event;
+use chrono::Utc;
 use serde::Serialize;
 use service_kit::repeat;
 use tokio::sync::Mutex;
@@ -43,8 +44,11 @@ pub(crate) fn changes(state: &AppState, sent: &mut Sent) -> Vec<Event> {
     let now = [
         ("topology", Some(json(&*state.topology.borrow()))),
         ("locks", Some(json(&*state.locks.borrow()))),
-        ("cleared", Some(json(&*state.cleared_at.borrow()))),
+        // Changes every second. It tells a page that the two messages above are up to date.
+        ("alive", Some(json(&Utc::now().timestamp()))),
+        // Before `cleared`, which resets the menus only if there is no scene.
         ("scene", Some(json(&state.scenes.view()))),
+        ("cleared", Some(json(&*state.cleared_at.borrow()))),
         // Before the round, whose hall needs the place of the lab.
         ("lab", Some(json(&*state.lab.borrow()))),
         ("round", state.rounds.newest().as_ref().map(json)),

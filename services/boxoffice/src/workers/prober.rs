@@ -2,17 +2,20 @@
 //!
 //! A request that finds an instance down notes that itself. The prober finds out that an instance is back, or runs but is
 //! not ready. While a page is open, it also reads the list of locks.
+//!
+//! Without a majority, these checks take seconds. The status of each lock node needs no majority, so it is read again
+//! meanwhile: that is when the page must be up to date.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use futures::future::join_all;
+use futures::future::{join_all, pending};
 use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
 use service_kit::{NoResponse, Outgoing, repeat};
 
-use crate::domain::topology::{ClusterView, Health, NodeView, Topology, worth_showing};
+use crate::domain::topology::{ClusterView, Health, NodeView, worth_showing};
 use crate::state::AppState;
 use crate::upstream::Instance;
 
@@ -22,29 +25,37 @@ const TIMEOUT: Duration = Duration::from_millis(2500);
 /// Probes until the front door stops.
 pub(crate) async fn run(state: AppState, every: Duration) {
     let state = &state;
-    repeat(every, state.shutdown.clone(), move || probe_all(state)).await;
+    let unknown = |node: &Instance| NodeView { instance: node.view(), status: None, hosted_by: None };
+    change_nodes(state, |nodes| nodes.extend(state.nodes.instances.iter().map(unknown)));
+    repeat(every, state.shutdown.clone(), move || probe_all(state, every)).await;
 }
 
-async fn probe_all(state: &AppState) -> Result<(), Infallible> {
-    let instances = state.services.iter().flat_map(|service| service.instances.iter());
-    let (_, mut nodes) =
-        tokio::join!(join_all(instances.map(probe)), join_all(state.nodes.instances.iter().map(probe_node)));
-    // A node that is down cannot name its host, and that is when people want to know it.
-    for (node, before) in nodes.iter_mut().zip(&state.topology.borrow().cluster.nodes) {
-        if node.status.is_none() {
-            node.hosted_by.clone_from(&before.hosted_by);
+async fn probe_all(state: &AppState, every: Duration) -> Result<(), Infallible> {
+    let positions = || 0..state.nodes.instances.len();
+    let checks = async {
+        let instances = state.services.iter().flat_map(|service| service.instances.iter());
+        tokio::join!(join_all(instances.map(probe)), join_all(positions().map(|at| probe_node(state, at))));
+        if state.locks.receiver_count() > 0
+            && let Some(leader) = state.leader()
+            && let Some(locks) = read_locks(leader).await
+        {
+            state.locks.send_replace(locks);
         }
+    };
+    let meanwhile = async {
+        join_all(positions().map(|at| follow_status(state, at, every))).await;
+        pending::<()>().await;
+    };
+    tokio::select! {
+        () = checks => {}
+        () = meanwhile => {}
     }
-    let services = state.services.iter().map(|service| service.view()).collect();
-    let topology = Topology { services, cluster: ClusterView::of(nodes) };
-    if state.locks.receiver_count() > 0
-        && let Some(leader) = topology.cluster.leader
-        && let Some(at) = topology.cluster.nodes.iter().position(|node| node.has_id(leader))
-        && let Some(locks) = read_locks(&state.nodes.instances[at]).await
-    {
-        state.locks.send_replace(locks);
-    }
-    state.topology.send_replace(topology);
+    state.topology.send_modify(|topology| {
+        topology.services = state.services.iter().map(|service| service.view()).collect();
+        for (view, node) in topology.cluster.nodes.iter_mut().zip(state.nodes.instances.iter()) {
+            view.instance = node.view();
+        }
+    });
     Ok(())
 }
 
@@ -67,24 +78,53 @@ async fn probe(instance: &Instance) {
     instance.note(health, detail);
 }
 
-/// Probes a lock node and reads its status, which a node shows only to clients with the right token.
-async fn probe_node(node: &Instance) -> NodeView {
+/// Reads the status of a lock node, and probes it.
+async fn probe_node(state: &AppState, at: usize) {
+    let node = &state.nodes.instances[at];
+    if read_status(state, at).await == Some(StatusCode::UNAUTHORIZED) {
+        let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN";
+        node.note(Health::Unready, Some(detail.to_owned()));
+    } else {
+        probe(node).await;
+    }
+}
+
+async fn follow_status(state: &AppState, at: usize, every: Duration) {
+    loop {
+        tokio::time::sleep(every).await;
+        read_status(state, at).await;
+    }
+}
+
+/// Puts the status of a lock node into the topology. Returns the HTTP status of its response.
+async fn read_status(state: &AppState, at: usize) -> Option<StatusCode> {
     #[derive(Default, Deserialize)]
     struct Answer {
         #[serde(flatten)]
         status: Option<ClusterStatus>,
         hosted_by: Option<String>,
     }
-    let response = node.send(&Outgoing::get("/v1/cluster"), TIMEOUT).await;
-    if response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED) {
-        let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN";
-        node.note(Health::Unready, Some(detail.to_owned()));
-        return NodeView { instance: node.view(), status: None, hosted_by: None };
-    }
-    probe(node).await;
-    let answer = response.ok().and_then(|response| serde_json::from_slice(response.body()).ok());
+    let response = state.nodes.instances[at].send(&Outgoing::get("/v1/cluster"), TIMEOUT).await.ok();
+    let answer = response.as_ref().and_then(|response| serde_json::from_slice(response.body()).ok());
     let Answer { status, hosted_by } = answer.unwrap_or_default();
-    NodeView { instance: node.view(), status, hosted_by }
+    change_nodes(state, |nodes| {
+        // A node that is down cannot name its host, and that is when people want to know it.
+        if status.is_some() {
+            nodes[at].hosted_by = hosted_by;
+        }
+        nodes[at].status = status;
+    });
+    response.map(|response| response.status())
+}
+
+/// Does not wake the requests that wait for the end of a whole check.
+fn change_nodes(state: &AppState, change: impl FnOnce(&mut Vec<NodeView>)) {
+    state.topology.send_if_modified(|topology| {
+        let mut nodes = std::mem::take(&mut topology.cluster.nodes);
+        change(&mut nodes);
+        topology.cluster = ClusterView::of(nodes);
+        false
+    });
 }
 
 async fn read_locks(leader: &Instance) -> Option<Vec<Lock>> {

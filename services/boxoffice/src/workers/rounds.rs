@@ -45,6 +45,15 @@ impl Rounds {
                 .with("round", &running.id)
                 .retry_after(RETRY_AFTER));
         }
+        Ok(self.launch(&mut kept, request, plan))
+    }
+
+    fn launch(
+        &self,
+        kept: &mut VecDeque<(RoundView, Progress)>,
+        request: StartRound,
+        plan: Plan,
+    ) -> RoundView {
         let progress = Progress::default();
         let round = RoundView {
             id: format!("round-{}", plan.run),
@@ -55,13 +64,13 @@ impl Rounds {
             progress: progress.now(),
             result: None,
             detail: None,
+            next: None,
         };
         kept.push_front((round.clone(), progress.clone()));
         kept.truncate(KEPT_MAX);
-        drop(kept);
         let (rounds, probe) = (self.clone(), round.request.probe);
         self.tasks.spawn(async move { rounds.run(&plan, probe, &progress).await });
-        Ok(round)
+        round
     }
 
     async fn run(&self, plan: &Plan, probe: bool, progress: &Progress) {
@@ -86,8 +95,15 @@ impl Rounds {
         let verdict = result.as_ref().map(|report| report.verdict.name());
         tracing::info!(event.id = %plan.event_id(0), ?status, verdict, detail, "a round ended");
         // There is one running round at a time, and it is the newest.
-        if let Some((round, _)) = self.kept().front_mut() {
-            (round.status, round.result, round.detail) = (status, result, detail);
+        let mut kept = self.kept();
+        let Some((round, _)) = kept.front_mut() else { return };
+        (round.status, round.result, round.detail) = (status, result, detail);
+        // Under the same lock, so that no other round comes between the two.
+        if let Some(second) = round.request.second().filter(|_| !self.shutdown.is_cancelled())
+            && let Ok(plan) = second.plan(RunId::fresh())
+        {
+            let next = self.launch(&mut kept, second, plan);
+            kept[1].0.next = Some(next.id);
         }
     }
 
@@ -101,8 +117,12 @@ impl Rounds {
         self.kept().front().map(now)
     }
 
-    pub(crate) fn forget_finished(&self) {
-        self.kept().retain(|(round, _)| round.status == RoundStatus::Running);
+    /// Forgets the finished rounds. A running one continues, because a client may wait for it, but starts no second round.
+    pub(crate) fn clear(&self) {
+        self.kept().retain_mut(|(round, _)| {
+            round.request.then = None;
+            round.status == RoundStatus::Running
+        });
     }
 
     fn kept(&self) -> MutexGuard<'_, VecDeque<(RoundView, Progress)>> {

@@ -4,6 +4,7 @@ mod audit;
 mod locks;
 mod page;
 mod problems;
+mod room;
 mod rounds;
 mod routing;
 mod stub;

@@ -60,6 +60,31 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
     })
     .await;
     assert_eq!(door.json(&location).await["detail"], "no lock cluster");
+
+    let mut both = round("raft");
+    both["then"] = json!({"strategy": "atomic"});
+    let location = start(&door, both).await.1.expect("where to look");
+    let first = testkit::eventually(Duration::from_secs(10), "the first round is over", async || {
+        Some(door.json(&location).await).filter(|first| first["status"] != "running")
+    })
+    .await;
+    let second = door.json(&format!("/v1/rounds/{}", first["next"].as_str().expect("an id"))).await;
+    let mut expected = first["request"].clone();
+    expected["strategy"] =
+        expected.as_object_mut().and_then(|it| it.remove("then")).expect("kept")["strategy"].take();
+    assert_eq!(second["request"], expected);
+}
+
+#[tokio::test]
+async fn clearing_the_stage_cancels_the_second_round() {
+    let (door, mut both) = (Door::open(config()).await, round("none"));
+    both["then"] = json!({"strategy": "mutex"});
+    assert_eq!(start(&door, both.clone()).await.2["type"], "/problems/unknown-strategy");
+    both["then"] = json!({"strategy": "raft"});
+    let location = start(&door, both).await.1.expect("where to look");
+    door.http.delete(door.url("/v1/stage")).send().await.expect("an answer");
+    let first = door.json(&location).await;
+    assert_eq!((&first["status"], first["request"].get("then")), (&json!("running"), None));
 }
 
 #[tokio::test]

@@ -1,5 +1,8 @@
 //! Readiness, topology and the stream.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -7,6 +10,8 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
+use service_kit::Hosts;
+use tokio_util::sync::CancellationToken;
 
 use crate::stub::{Door, Stub, config, leading_node, locks};
 
@@ -33,6 +38,33 @@ async fn the_front_door_is_ready_when_a_purchase_would_work() {
     let topology = door.json("/v1/topology").await;
     assert_eq!((&topology["cluster"]["leader"], &topology["cluster"]["term"]), (&json!(1), &json!(3)));
     assert_eq!(topology["services"].as_array().map(Vec::len), Some(4));
+}
+
+#[tokio::test]
+async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_majority() {
+    // This node never answers a check, and its term counts the readings of its status.
+    let (checks, readings) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let counted = checks.clone();
+    let ready = async move || {
+        counted.fetch_add(1, SeqCst);
+        std::future::pending::<()>().await;
+    };
+    let status = async move || {
+        Json(
+            json!({"id": 1, "role": "leader", "term": readings.fetch_add(1, SeqCst), "members": [], "replication": [],
+            "changing_members": false, "sessions": 0, "locks": 0, "holders": 0, "waiters": 0, "cluster_time_ms": 0,
+            "requests_waiting": 0, "commands_queued": 0}),
+        )
+    };
+    let routes = Router::new().route("/v1/cluster", get(status)).route("/readyz", get(ready));
+    let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let node = service_kit::serve(listener, routes, Hosts::default(), CancellationToken::new());
+    let door = Door::open(Config { cluster: locks(vec![format!("http://{}", node.addr)]), ..config() }).await;
+    testkit::eventually(Duration::from_secs(20), "more readings than checks", async || {
+        let term = door.json("/v1/topology").await["cluster"]["term"].as_u64()?;
+        (term > checks.load(SeqCst) + 2).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]

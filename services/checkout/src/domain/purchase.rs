@@ -5,7 +5,7 @@ use sha2::{Digest as _, Sha256};
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::{BuyTickets, PurchaseTimings, PurchaseView};
 use ticketing_types::{
-    Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy,
+    Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy, idempotency,
 };
 
 use super::saga::Saga;
@@ -73,9 +73,9 @@ impl Order {
         format!("{}\n{}", self.buyer, self.idempotency_key)
     }
 
-    /// Returns the name of the key's lock. It is a hash, because the names of locks are public and the key is a secret.
+    /// Returns the name of the key's lock.
     pub(crate) fn lock_name(&self) -> String {
-        format!("purchase/{:.32}", hash(self.fence_name().as_bytes()))
+        idempotency::lock_name(&self.buyer, &self.idempotency_key)
     }
 }
 

@@ -18,7 +18,7 @@ use super::cart::{self, CartEvent};
 use super::error::InventoryError;
 use super::request::HoldRequest;
 use super::{CRITICAL_SECTION, Inventory};
-use crate::store::HoldWrite;
+use crate::store::{HoldWrite, statement};
 
 /// The new hold; `None` if an earlier request has used its id.
 type Placed = Result<Option<HoldView>, InventoryError>;
@@ -56,7 +56,7 @@ impl Inventory {
             // 4. Write. Only the write can notice that the stock has changed since the read.
             let hold = request.hold(price, self.settings.hold_ttl);
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
-            entry.breakpoint(context, write.step()).await;
+            entry.breakpoint_with(context, write.step(), Some(statement(entry.rule))).await;
             match write {
                 HoldWrite::Written => return Ok(Some(with_timings(hold, &entry, &cart, read_at))),
                 HoldWrite::HoldExists => return Ok(None),

@@ -20,7 +20,7 @@ use sqlx::migrate::Migrator;
 use ticketing_types::inventory::{HoldStatus, Ticket};
 use ticketing_types::{Buyer, EventId, HoldId, Money};
 
-pub(crate) use section::HoldWrite;
+pub(crate) use section::{HoldWrite, statement};
 
 static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");

@@ -175,14 +175,18 @@ impl Store {
     }
 }
 
-/// Returns the write that takes the seats of one event.
-fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
-    let statement = match rule {
+/// Returns the `update` that decides under this rule.
+pub(crate) fn statement(rule: WriteRule) -> &'static str {
+    match rule {
         WriteRule::Plain => PLAIN,
         WriteRule::Fenced(_) => FENCED,
         WriteRule::CompareVersion => COMPARE_VERSION,
         WriteRule::Conditional => CONDITIONAL,
-    };
+    }
+}
+
+/// Returns the write that takes the seats of one event.
+fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
     // The audit checks that the accepted tokens never fall.
     let accepted_token = rule.fencing_token().map(|token| {
         NewRow::of("accepted_token")
@@ -190,7 +194,7 @@ fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
             .set("version", event.stock.version + 1)
             .set("fencing_token", token)
     });
-    ConditionalWrite::new(statement)
+    ConditionalWrite::new(statement(rule))
         .bind("event_id", event.id.as_str())
         .bind("quantity", event.quantity)
         .bind("available_read", event.stock.available)

@@ -52,5 +52,6 @@ async fn a_leader_without_its_followers_has_no_majority() {
         })
         .await;
     }
+    assert_eq!(door.get("/v1/topology").await.body["cluster"]["connected_ids"], json!([leader]));
     suite.stop().await;
 }

@@ -44,6 +44,7 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("boxoffice", "PUT /v1/faults/{point}", Presenter),
     ("boxoffice", "DELETE /v1/faults/{point}", Presenter),
     ("boxoffice", "PUT /v1/lab", Presenter),
+    ("boxoffice", "GET /v1/room", Anyone),
     ("boxoffice", "GET /v1/rounds", Anyone),
     ("boxoffice", "POST /v1/rounds", Presenter),
     ("boxoffice", "GET /v1/rounds/{id}", Anyone),

@@ -66,6 +66,8 @@ async fn the_steps_work_across_processes() {
         ["expired", "written", "ticket"]
     );
     assert_eq!([&ben["steps"][2]["step"], &ben["answer"]], ["refused_change", "sold-out"]);
+    assert_eq!([&ana["numbers"], &ben["numbers"]], [&json!([1, 2, 5, 7, 8]), &json!([3, 4, 6, 9, null])]);
+    assert!(ben["sql"].as_str().unwrap().ends_with("fencing_token <= $token and version = $version_read"));
     let token = &ana["steps"][0]["token"];
     assert_eq!(scene["row"], json!({ "table": "event", "available": 0, "version": 1, "token": token }));
 
@@ -75,10 +77,13 @@ async fn the_steps_work_across_processes() {
         assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": charges - 1 }));
         assert_eq!(scene["statements"][0]["charges"].as_array().unwrap().len(), charges);
     }
-    for challenge in ["sell-twice", "pay-twice"] {
+    for (challenge, condition) in
+        [("sell-twice", "available >= $quantity"), ("pay-twice", "fence.owner is null")]
+    {
         start(door, challenge, "database", "stable").await.is(200);
         let scene = finish(door, "aabbbbbaa").await;
         assert_eq!(scene["columns"][0]["steps"][2]["step"], "refused_change");
+        assert!(scene["columns"][0]["sql"].as_str().unwrap().ends_with(condition), "{scene}");
         assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": 0 }));
     }
 }

@@ -1,14 +1,19 @@
 //! One of the two purchases of a scene: how far it may run, and how far it has come.
 
+use std::time::Instant;
+
 use serde::Serialize;
 use service_kit::breakpoints::Orders;
-use ticketing_types::stepping::{BREAKPOINTS, Step};
+use ticketing_types::stepping::{BREAKPOINTS, Report, Step};
 use utoipa::ToSchema;
 
 use super::Challenge;
 
 /// The steps inside the critical section: lock, read, write.
 const SECTION_STEPS: usize = 3;
+/// The positions of the two steps behind them.
+const UNLOCK: usize = 3;
+const CHARGE: usize = 4;
 
 /// One purchase of a scene.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
@@ -17,6 +22,16 @@ pub(crate) struct Column {
     pub(crate) started: usize,
     /// The finished steps, without the charge.
     pub(super) steps: Vec<Step>,
+    /// For each of the five steps, its place among the steps of both purchases, from 1. Null if it has not happened.
+    #[schema(value_type = Vec<Option<usize>>)]
+    numbers: [Option<usize>; 5],
+    /// The statement that the database has accepted or refused, as the service has reported it.
+    sql: Option<String>,
+    #[serde(skip)]
+    happened_at: [Option<Instant>; 5],
+    /// When the presenter started the last step.
+    #[serde(skip)]
+    pub(super) started_at: Option<Instant>,
     pub(super) keep_alive: KeepAlive,
     /// Whether the card processor's first reply gets lost.
     pub(super) loses_reply: bool,
@@ -53,10 +68,30 @@ impl Column {
     }
 
     /// Records the step behind which the request waits. An instance reports the same one until it is released.
-    pub(crate) fn reach(&mut self, step: Step) {
-        if step.position() == self.steps.len() {
-            self.steps.push(step);
+    pub(crate) fn reach(&mut self, Report { step, sql, .. }: Report, at: Instant) {
+        let position = step.position();
+        if position != self.steps.len() {
+            return;
         }
+        self.steps.push(step);
+        self.sql = self.sql.take().or(sql);
+        // The lock is released as soon as the request continues. The next holder may have it before this report is made.
+        self.happened_at[position] = if position == UNLOCK { self.started_at } else { Some(at) };
+    }
+
+    /// Records the answer. A request that ends inside the critical section also leaves it.
+    pub(crate) fn end(&mut self, answer: String, at: Instant) {
+        if !self.steps.is_empty() {
+            self.happened_at[UNLOCK] = self.happened_at[UNLOCK].or(self.started_at.max(self.last_step_at()));
+        }
+        if self.is_charging() && answer == "ticket" {
+            self.happened_at[CHARGE] = Some(at);
+        }
+        self.answer = Some(answer);
+    }
+
+    fn last_step_at(&self) -> Option<Instant> {
+        self.happened_at.into_iter().max().flatten()
     }
 
     /// Whether a step is started and not finished.
@@ -81,5 +116,48 @@ impl Column {
             Some(&Step::Locked { token }) if waits_inside && self.keep_alive != KeepAlive::Expired => token,
             _ => None,
         }
+    }
+}
+
+/// Numbers the steps of both purchases in the order in which they have happened.
+pub(super) fn number(columns: &mut [Column; 2]) {
+    let mut steps = Vec::new();
+    for Column { happened_at, numbers, .. } in columns {
+        steps.extend(happened_at.iter().zip(numbers).filter(|(at, _)| at.is_some()));
+    }
+    steps.sort_by_key(|(at, _)| **at);
+    for (place, (_, number)) in (1..).zip(steps) {
+        *number = Some(place);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn steps_are_numbered_by_when_they_happened_and_not_by_when_they_were_reported() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let report = |step| Report { step, sql: None, waited_us: 0 };
+        let [mut ana, mut ben] = <[Column; 2]>::default();
+        ben.reach(report(Step::Locked { token: Some(1) }), at(1));
+        ben.reach(report(Step::ReadKey { is_used: false }), at(2));
+        ben.reach(report(Step::Written), at(3));
+        // Ana has waited for Ben's lock, and has it before Ben arrives at his next breakpoint.
+        ben.started_at = Some(at(4));
+        ana.reach(report(Step::Locked { token: Some(2) }), at(5));
+        ben.reach(report(Step::Unlocked), at(6));
+        ana.reach(report(Step::ReadKey { is_used: true }), at(7));
+        (ana.started_at, ben.started) = (Some(at(9)), 5);
+        ana.end("ticket".to_owned(), at(10));
+        ben.end("ticket".to_owned(), at(8));
+
+        let mut columns = [ana, ben];
+        number(&mut columns);
+        assert_eq!(columns[0].numbers, [Some(5), Some(6), None, Some(8), None]);
+        assert_eq!(columns[1].numbers, [1, 2, 3, 4, 7].map(Some));
     }
 }

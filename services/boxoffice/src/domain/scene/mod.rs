@@ -8,6 +8,8 @@ mod column;
 mod setup;
 mod votes;
 
+use std::time::Instant;
+
 use axum::http::StatusCode;
 use lock_api::Holder;
 use serde::{Deserialize, Serialize};
@@ -93,7 +95,7 @@ impl Scene {
     }
 
     /// Applies an action, or changes nothing and says why.
-    pub(crate) fn act(&mut self, action: Action) -> Result<(), Problem> {
+    pub(crate) fn act(&mut self, action: Action, now: Instant) -> Result<(), Problem> {
         match action {
             Action::StepFirst | Action::StepSecond => {
                 let column = &mut self.columns[usize::from(action == Action::StepSecond)];
@@ -103,7 +105,9 @@ impl Scene {
                     ));
                 }
                 // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
-                column.started += usize::from(column.answer.is_none());
+                if column.answer.is_none() {
+                    (column.started, column.started_at) = (column.started + 1, Some(now));
+                }
             }
             Action::ExpireLock if !self.setup.has_lock() => {}
             Action::ExpireLock => {
@@ -163,6 +167,7 @@ impl Scene {
     /// Takes over what the services have reported. Votes may have arrived meanwhile, and stay.
     pub(crate) fn update(&mut self, newer: Self) {
         *self = Self { votes: std::mem::take(&mut self.votes), ..newer };
+        column::number(&mut self.columns);
         let lost_a_reply = |column: &Column| column.loses_reply && column.is_charging();
         self.votes.is_closed =
             self.columns.iter().all(Column::is_decided) || self.columns.iter().any(lost_a_reply);

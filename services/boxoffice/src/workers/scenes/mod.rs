@@ -101,7 +101,7 @@ impl Scenes {
         let Some(Running { scene, purchases, acted_at, .. }) = &mut *running else {
             return if self.view.borrow().scene.is_some() { Ok(()) } else { Err(no_scene()) };
         };
-        scene.act(action)?;
+        scene.act(action, Instant::now())?;
         *acted_at = Instant::now();
         // The action is accepted. If an instance refuses the orders now, the worker sends them again.
         while purchases.advance(state, scene).await.is_ok()

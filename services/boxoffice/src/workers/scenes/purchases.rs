@@ -1,6 +1,6 @@
 //! The two purchases of a scene: sends them to checkout, controls their breakpoints, and reads what they have changed.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use chrono::Utc;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use service_kit::breakpoints::Orders;
 use service_kit::{Outgoing, Problem};
 use ticketing_types::header::{BREAKPOINTS, IDEMPOTENCY_KEY};
-use ticketing_types::stepping::{GuardedRow, Step, TIME_MAX};
+use ticketing_types::stepping::{GuardedRow, Report, TIME_MAX};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::domain::audit::{Statements, judge};
@@ -30,8 +30,8 @@ struct Purchase {
     name: String,
     headers: HeaderMap,
     body: Value,
-    /// The request in progress, which returns its answer.
-    request: Option<AbortOnDropHandle<String>>,
+    /// The request in progress, which returns its answer and the time of it.
+    request: Option<AbortOnDropHandle<(String, Instant)>>,
 }
 
 impl Purchases {
@@ -63,11 +63,13 @@ impl Purchases {
             }
             let steps = purchase.order(state, |service| scene.orders(at, service)).await?;
             let column = &mut scene.columns[at];
-            steps.into_iter().for_each(|step| column.reach(step));
+            steps.into_iter().for_each(|(step, at)| column.reach(step, at));
             match &mut purchase.request {
                 None if column.started > 0 => purchase.send(state),
                 Some(request) if request.is_finished() => {
-                    column.answer = Some(request.await.unwrap_or_else(|_| "outcome-unknown".to_owned()));
+                    let (answer, at) =
+                        request.await.unwrap_or_else(|_| ("outcome-unknown".to_owned(), Instant::now()));
+                    column.end(answer, at);
                 }
                 _ => {}
             }
@@ -116,16 +118,22 @@ impl Purchase {
         self.request = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let call = checkout.post("/v1/purchases").context(headers).json(&body).timeout(TIME_MAX);
             // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as any client would.
-            match call.retry_for::<IgnoredAny>(TIME_MAX).await {
+            let answer = match call.retry_for::<IgnoredAny>(TIME_MAX).await {
                 Ok(answer) if answer.status == StatusCode::CREATED => "ticket".to_owned(),
                 Ok(_) => "pending".to_owned(),
                 Err(error) => Problem::from(error).slug.to_string(),
-            }
+            };
+            (answer, Instant::now())
         })));
     }
 
-    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that they report.
-    async fn order(&self, state: &AppState, orders: impl Fn(&str) -> Orders) -> Result<Vec<Step>, Problem> {
+    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that they report, and
+    /// when each has ended.
+    async fn order(
+        &self,
+        state: &AppState,
+        orders: impl Fn(&str) -> Orders,
+    ) -> Result<Vec<(Report, Instant)>, Problem> {
         let mut calls = Vec::new();
         // Billing only passes the name on.
         for service in state.services.iter().filter(|service| service.name != "billing") {
@@ -134,16 +142,21 @@ impl Purchase {
             request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
             for instance in service.instances.iter().filter(|instance| instance.health() != Health::Down) {
                 let request = request.clone();
-                calls.push(async move { instance.send(&request, TIMEOUT).await });
+                calls.push(
+                    async move { instance.send(&request, TIMEOUT).await.map(|it| (it, Instant::now())) },
+                );
             }
         }
         let mut steps = Vec::new();
         // An instance that does not respond gets the orders with the next look.
-        for response in join_all(calls).await.into_iter().flatten() {
+        for (response, now) in join_all(calls).await.into_iter().flatten() {
             if !response.status().is_success() {
                 return Err(Problem::decode(response.status(), response.headers(), response.body()));
             }
-            steps.extend(serde_json::from_slice::<Option<Step>>(response.body()).ok().flatten());
+            if let Ok(report) = serde_json::from_slice::<Report>(response.body()) {
+                let at = now.checked_sub(Duration::from_micros(report.waited_us)).unwrap_or(now);
+                steps.push((report, at));
+            }
         }
         Ok(steps)
     }

@@ -1,0 +1,100 @@
+// The Spanish page has no English text. The demo's test checks each of its views, too.
+
+import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
+import test from "node:test";
+import { PHONE, press, shows, withShop } from "./browser.mjs";
+import { checkSpanish } from "./english.mjs";
+
+const SOURCE = new URL("../../services/boxoffice/src/", import.meta.url);
+const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
+const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
+/** The same in both languages. */
+const SAME = ["Last Ticket", "API", "ES", "No", "Idempotency-Key", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "English", "Español"];
+
+test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
+  const page = await visit(`/?lang=es#token=${shop.token}`);
+  const untranslated = (texts) => page.evaluate(async (all) => {
+    const tables = { ...(await import("/assets/spanish.js")).STAGE, ...(await import("/assets/spanish-workbench.js")).WORKBENCH };
+    const places = (text) => String(text.match(/\{\d\}/g)?.sort());
+    return all.filter((text) => !tables[text] || places(tables[text]) !== places(text));
+  }, [...new Set(texts)].filter((text) => !SAME.includes(text)));
+
+  await t.test("every text of the HTML and of the code has a translation", async () => {
+    const texts = [];
+    for (const name of readdirSync(new URL("page", SOURCE))) {
+      const text = read(`page/${name}`);
+      if (name.endsWith(".html")) {
+        const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");
+        texts.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
+      } else if (name.endsWith(".js") && !/^(spanish|docs)/.test(name)) {
+        const code = text.replace(/^\s*(\/\/|\/?\*).*/gm, "");
+        const literals = found(code, /("(?:[^"\\\n]|\\.)*")/g).map((literal) => JSON.parse(literal));
+        texts.push(...found(code, /\bt\(("(?:[^"\\]|\\.)*")/g).map((literal) => JSON.parse(literal)));
+        texts.push(...literals.filter((literal) => /^[A-Z][a-z]*( |$)|^[a-z_-]+: [a-z]|\{0\}/.test(literal)));
+      }
+    }
+    assert(texts.length > 300, `only ${texts.length} texts were found`);
+    const { components } = await shop.get("/openapi.json");
+    for (const name of ["Role", "Verdict"]) texts.push(...components.schemas[name].enum);
+    texts.push(...components.schemas.RoundStatus.enum.filter((status) => status !== "done"));
+    assert.deepEqual(await untranslated(texts), []);
+  });
+
+  await t.test("every error of the server has a translation", async () => {
+    // A test of the front door checks that this list has each error that the code can make.
+    const names = found(read("domain/problems.md"), /^\| `([a-z-]+)` \|/gm);
+    assert(names.length > 90);
+    await page.route("**/problem/*", (route) => {
+      const type = `/problems/${route.request().url().split("/").pop()}`;
+      return route.fulfill({ status: 409, json: { type, title: "The title", detail: "the detail" } });
+    });
+    const words = await page.evaluate(async (all) => {
+      const { ask } = await import("/assets/api.js");
+      return Promise.all(all.map(async (name) => (await ask("GET", `/problem/${name}`)).words));
+    }, ["never-seen", ...names]);
+    assert.equal(words.shift(), "El servidor respondió con el error never-seen.");
+    assert.deepEqual(names.filter((name, at) => /con el error|the /i.test(words[at])), []);
+    await page.evaluate((all) => document.body.append(...all), words);
+    await checkSpanish(page);
+  });
+
+  await t.test("refused fields, refused purchases and the audit", async () => {
+    await shop.createEvent("gala", 1);
+    await page.goto("/workbench?event=gala");
+    await shows(page, "#stock-free", 1);
+    await page.getByLabel("Boletos").fill("11");
+    await press(page, "Comprar");
+    assert.match(await page.getByLabel("Boletos").evaluate((field) => field.validationMessage), /número entero de 1 a 10/);
+    await page.getByLabel("Boletos").fill("1");
+    for (const [name, words] of [["Comprar", /^201/], ["Enviar otra vez con la misma clave", /^[^|]*repetida/], ["Comprar", /^409.*No quedan/]]) {
+      await press(page, name);
+      await shows(page, "#answers li", words);
+    }
+    await shop.audit("gala");
+    await press(page, "Auditar");
+    await shows(page, "#audit-verdict", "correcto");
+    await checkSpanish(page);
+    await page.locator("#audit-table summary").first().click();
+    await shows(page, "#audit-table [lang=en]", /\w/);
+  });
+
+  await t.test("the question for the token, a round that fails, and a phone", async () => {
+    const visitor = await visit("/?lang=es");
+    const asked = new Promise((resolve) => visitor.once("dialog", (dialog) => dialog.dismiss().then(() => resolve(dialog.message()))));
+    await press(visitor, "¡A comprar!");
+    assert.match(await asked, /^Esto necesita el token.*Token del presentador:$/s);
+    await shows(visitor, "#notice", "Esto necesita el token del presentador.");
+    await shop.call("POST", "/v1/rounds", { strategy: "etcd", capacity: 1, buyers: 1 });
+    await shows(visitor, ".lane[aria-label=etcd] .status", "Esta estrategia no está disponible.");
+    await checkSpanish(visitor);
+    await visitor.close();
+
+    await shop.createEvent("room-raft-1", 1);
+    const phone = await visit("/buy?lang=es", { viewport: PHONE });
+    await phone.getByLabel("Tu nombre").fill(" ");
+    await press(phone, "Comprar un boleto");
+    await shows(phone, "#answer", "La petición tiene un valor no válido. Campos: /buyer.");
+    await checkSpanish(phone);
+  });
+}));

@@ -1,0 +1,31 @@
+// Says in the language of the page why a field is refused. The browser would say it in its own language.
+
+import { t } from "./words.js";
+
+/** @type {Set<HTMLInputElement>} */
+const refused = new Set();
+
+export function explainRefusals() {
+  addEventListener("invalid", ({ target: field }) => {
+    if (!(field instanceof HTMLInputElement) || field.validity.customError) return;
+    field.setCustomValidity(refusal(field));
+    refused.add(field);
+  }, true);
+  // A field with a message is invalid, whatever its value. So the message ends before the next try.
+  for (const name of ["input", "click", "keydown"]) {
+    addEventListener(name, () => {
+      for (const field of refused) field.setCustomValidity("");
+      refused.clear();
+    }, true);
+  }
+}
+
+/**
+ * @param {HTMLInputElement} field
+ * @returns {string}
+ */
+function refusal({ type, min, max, validity }) {
+  if (type === "number") return max ? t("Write a whole number from {0} to {1}.", min, max) : t("Write a whole number of {0} or more.", min);
+  if (validity.valueMissing) return t("Fill in this field.");
+  return t(validity.tooLong ? "This text is too long." : "An id has 1 to 64 characters: a to z, digits and dashes.");
+}

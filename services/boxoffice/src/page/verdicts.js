@@ -1,0 +1,108 @@
+// What the page may claim, from what it knows. Green needs evidence, and nothing on the screen may contradict it.
+//
+// These functions only compute. `.ci/page/verdicts.test.mjs` gives them generated clusters, rounds and sales.
+
+/**
+ * @typedef {{ id: number, role: string, term: number }} Status
+ * @typedef {{ leader: number | null, connected_ids: number[], voters: number, nodes: { status?: Status }[] }} Cluster
+ *
+ * @typedef {object} Majority
+ * @property {"majority" | "electing" | "lost"} state
+ * @property {number} count the voters that are together
+ * @property {number[]} out the nodes that are not known to reach the others
+ */
+
+/**
+ * Says whether the lock cluster can grant a lock.
+ * @param {Cluster} cluster
+ * @param {number[]} cut the nodes that are isolated or do not answer. The leader needs seconds to notice that.
+ * @returns {Majority}
+ */
+export function judgeCluster({ leader, connected_ids: connected, voters, nodes }, cut) {
+  const all = nodes.map(({ status }, at) => ({ id: status?.id ?? at + 1, role: status?.role ?? "stopped" }));
+  const running = all.filter(({ role }) => role !== "stopped" && role !== "removed");
+  const free = running.filter(({ id }) => !cut.includes(id));
+  const isLed = free.some(({ id }) => id === leader && connected.includes(id));
+  const together = free.filter(({ id, role }) => !isLed || role === "learner" || connected.includes(id));
+  const count = together.filter(({ role }) => role !== "learner").length;
+  const out = all.filter((node) => !together.includes(node)).map(({ id }) => id);
+  if (2 * count > voters) return { state: isLed ? "majority" : "electing", count, out };
+  // An isolated node still has its own vote.
+  return { state: "lost", count: Math.max(count, Math.min(running.length, 1)), out };
+}
+
+/** @typedef {{ verdict: string } & Record<"sold" | "capacity" | "oversold" | "double_charged" | "unserved", number>} Result */
+
+/**
+ * Returns the colour of a round's result: none while there is no result.
+ * @param {Result} [result]
+ * @returns {"" | "good" | "unsure" | "bad"}
+ */
+export function lookOf(result) {
+  if (!result) return "";
+  if (["fail", "race reproduced"].includes(result.verdict) || result.oversold || result.double_charged) return "bad";
+  return ["pass", "race not reproduced"].includes(result.verdict) && !result.unserved ? "good" : "unsure";
+}
+
+/**
+ * @typedef {{ strategy: string, charge_strategy?: string }} Protection
+ * @typedef {object} Conditions
+ * @property {number} capacity
+ * @property {number} [buyers] missing in a sale to the room
+ * @property {number} [clicks]
+ * @property {boolean} [retry_storm]
+ * @property {string} [payment_key]
+ * @property {Protection} [then]
+ * @typedef {Protection & Conditions} Request
+ */
+
+/**
+ * Chooses the sales for the two halves of a view. A sale stays beside a newer one only if both had the same conditions, and
+ * if the newer one does not bring its own second round.
+ * @template {{ request: Request }} Sale
+ * @param {Sale[]} sales the oldest first
+ * @param {(protection: Protection) => number} sideOf 0 or 1
+ * @returns {(Sale | undefined)[]}
+ */
+export function sideBySide(sales, sideOf) {
+  /** @param {Sale} sale */
+  const conditions = ({ request: it }) => [it.capacity, it.buyers, it.clicks, it.retry_storm, it.payment_key ?? "stable"].join();
+  /** @type {(Sale | undefined)[]} */
+  const sides = [undefined, undefined];
+  for (const sale of sales) {
+    const side = sideOf(sale.request);
+    const other = sides[1 - side];
+    if (other && (sale.request.then || conditions(other) !== conditions(sale))) sides[1 - side] = undefined;
+    sides[side] = sale;
+  }
+  return sides;
+}
+
+/**
+ * @typedef {object} Room the answer to `GET /v1/room`
+ * @property {Record<"capacity" | "available" | "held" | "sold", number>} event
+ * @property {string} read_at
+ * @property {boolean} is_protected
+ * @property {number} counted
+ * @property {{ number: number, times: number }[]} repeated
+ */
+
+/**
+ * Says whether a completed purchase has its seat alone. `number` is missing if the purchase has no seat number.
+ * @param {Room} room
+ * @param {{ available_read?: number, written_at?: string }} timings of the purchase
+ * @returns {{ look: "" | "good" | "unsure" | "bad", number?: number, times: number }}
+ */
+export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, counted, repeated }, timings) {
+  const { capacity, available, held, sold } = event;
+  // A write that has overwritten another one leaves too many seats in the sum.
+  const addsUp = available + held + sold === capacity && sold <= capacity;
+  const number = timings.available_read ? capacity - timings.available_read + 1 : undefined;
+  const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
+  const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
+  // Here two purchases read the same number only if a seat became free again between them.
+  if (isProtected && addsUp) return { look: isCurrent ? "good" : "", number: times > 1 ? undefined : number, times: 1 };
+  if (times > 1) return { look: "bad", number, times };
+  const isAlone = isCurrent && counted >= sold && (addsUp || (number && !held));
+  return { look: isAlone ? "good" : addsUp ? "" : "unsure", number, times };
+}

@@ -1,0 +1,103 @@
+//! Reads the room for the phones: its stock, and how often each seat was sold.
+//!
+//! All phones share one reading, which is at most half a second old, and each purchase is read once. The numbers come from
+//! the services' records, so they include purchases that ended in the background or before this front door started.
+
+use std::time::{Duration, Instant};
+
+use chrono::{DateTime, Utc};
+use serde::Deserialize;
+use service_kit::Problem;
+use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::inventory::{EventList, EventView};
+use ticketing_types::{EventId, PurchaseId, Strategy};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use crate::domain::room::{self, PREFIX, RoomView, Tally};
+use crate::state::AppState;
+
+const FRESH_FOR: Duration = Duration::from_millis(500);
+/// How long inventory may take, and how long checkout may take for all its calls. The next reading continues the count.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The seats of a room with more tickets are not counted.
+const TICKETS_MAX: i64 = 2000;
+
+/// The last reading. Locked during the next one, so that the other requests wait for it.
+#[derive(Default)]
+pub(crate) struct Room(Mutex<Kept>);
+
+#[derive(Default)]
+struct Kept {
+    /// When the reading ended, and its result.
+    reading: Option<(Instant, Result<RoomView, Problem>)>,
+    cleared_at: Option<DateTime<Utc>>,
+    /// The room that `tally` belongs to.
+    event_id: Option<EventId>,
+    tally: Tally,
+}
+
+impl Room {
+    pub(crate) async fn view(&self, state: &AppState) -> Result<RoomView, Problem> {
+        let mut kept = self.0.lock().await;
+        let cleared_at = *state.cleared_at.borrow();
+        if let Some((at, view)) = &kept.reading
+            && at.elapsed() < FRESH_FOR
+            && kept.cleared_at == cleared_at
+        {
+            return view.clone();
+        }
+        let view = kept.read(state, cleared_at).await;
+        (kept.reading, kept.cleared_at) = (Some((Instant::now(), view.clone())), cleared_at);
+        view
+    }
+}
+
+impl Kept {
+    async fn read(
+        &mut self,
+        state: &AppState,
+        cleared_at: Option<DateTime<Utc>>,
+    ) -> Result<RoomView, Problem> {
+        let read_at = Utc::now();
+        let newest = state.inventory().peer.get(format!("/v1/events?prefix={PREFIX}&limit=1"));
+        let mut events = newest.timeout(TIMEOUT).send::<EventList>().await?.body.events;
+        // Inventory stores whole milliseconds.
+        let millis = |at: DateTime<Utc>| at.timestamp_millis();
+        let event = events.pop().filter(|event| Some(millis(event.created_at)) >= cleared_at.map(millis));
+        let event_id = event.as_ref().map(|event| event.id.clone());
+        if self.event_id != event_id {
+            (self.event_id, self.tally) = (event_id, Tally::default());
+        }
+        if let Some(event) = &event
+            && (self.tally.tickets + 1..=TICKETS_MAX).contains(&event.sold)
+        {
+            // If this fails, `counted` shows it.
+            _ = timeout(TIMEOUT, count(state, event, &mut self.tally)).await;
+        }
+        let is_protected = self.event_id.as_ref().and_then(room::strategy).is_some_and(Strategy::promises);
+        let (counted, repeated) = (self.tally.tickets, self.tally.repeated());
+        Ok(RoomView { event, cleared_at, read_at, is_protected, counted, repeated })
+    }
+}
+
+/// Adds the purchases that have got tickets since the last count. The seat of a cancelled one stays sold.
+async fn count(state: &AppState, room: &EventView, tally: &mut Tally) -> Result<(), Problem> {
+    #[derive(Deserialize)]
+    struct Records {
+        purchases: Vec<Record>,
+    }
+    #[derive(Deserialize)]
+    struct Record {
+        id: PurchaseId,
+        status: PurchaseStatus,
+    }
+    let checkout = &state.checkout().peer;
+    let records = checkout.get(format!("/v1/audit-records/{}", room.id)).send::<Records>().await?.body;
+    for Record { id, status } in records.purchases {
+        if matches!(status, PurchaseStatus::Completed | PurchaseStatus::Cancelled) && !tally.has(&id) {
+            tally.add(room, checkout.get(format!("/v1/purchases/{id}")).send().await?.body);
+        }
+    }
+    Ok(())
+}
