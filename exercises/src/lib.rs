@@ -1,7 +1,7 @@
 //! The exercises of the workshop, and the judge that checks a learner's program in any language.
 //!
 //! Two copies of the program call a small shop over HTTP. The judge decides in which order their calls happen, and
-//! looks for the shortest order with a wrong outcome.
+//! looks for the shortest order with a wrong outcome. It does so in several worlds, which differ in seats and purchases.
 //!
 //! Starting a process costs far more than anything else. But a copy sees only the replies to its own calls, so it acts
 //! the same in all orders that give it the same replies. The judge starts it once for these replies, remembers its
@@ -11,7 +11,7 @@
 //! | module | what it has |
 //! |---|---|
 //! | `catalogue` | the exercises: rules, texts and programs |
-//! | `model` | the shop and the search, without clock and I/O |
+//! | `model` | the worlds, the shop and the search, without clock and I/O |
 //! | `program` | runs a copy of the learner's program and serves its calls |
 //! | `judge` | alternates between the search and the program until it has a verdict |
 //! | `cli` | the command line, and what it prints |

@@ -1,6 +1,7 @@
 """Programs that a learner might write. The first argument names one; further arguments are passed to it."""
 
 import os
+import socket
 import sys
 import time
 
@@ -31,7 +32,7 @@ def sell_both():
 
 
 def locked(name, work):
-    name = {"buyer": shop.BUYER, "random": random_id()}.get(name, name)
+    name = {"buyer": shop.BUYER, "random": random_id(), "clock": f"gala-{int(time.time())}"}.get(name, name)
     shop.lock(name)
     globals()[work]()
     shop.unlock(name)
@@ -120,7 +121,8 @@ def waits_for_the_first_click():
 
 
 def charges(key, attempts):
-    keys = {"purchase": shop.PURCHASE, "random": random_id(), "constant": "key"}
+    keys = {"purchase": shop.PURCHASE, "random": random_id(), "constant": "key", "buyer": shop.BUYER}
+    keys["start"] = f"{shop.BUYER}-{int(time.time())}"
     for _ in range(int(attempts)):
         keys.update(fresh=random_id(), clock=f"{shop.PURCHASE}-{int(time.time())}")
         if shop.charge(keys[key]):
@@ -169,6 +171,87 @@ def retries_with_the_old_token():
 def takes_new_locks():
     while True:
         shop.lock(random_id())
+
+
+def writes_what_it_read_first():
+    seats = shop.read().seats
+    shop.lock("gala")
+    if shop.read().seats:
+        shop.write(seats - 1)
+
+
+def retries_with_the_old_number():
+    stock = shop.read()
+    left = stock.seats - 1
+    while stock.seats and not shop.write(left, version=stock.version):
+        stock = shop.read()
+
+
+def locks_only_the_last_seats():
+    if (seats := shop.read().seats) > 10:
+        shop.write(seats - 1)
+    else:
+        locked("gala", "sell")
+
+
+def sends_the_token_as_version():
+    sell(version=shop.lock("gala"))
+
+
+def sends_the_token_once():
+    sell(token=shop.lock("gala"))
+
+
+def sends_the_time_as_token():
+    shop.lock("gala")
+    sell(token=time.time_ns())
+
+
+def trusts_the_first_version():
+    shop.lock("gala")
+    stock = shop.read()
+    if stock.version == 1 or stock.seats:
+        shop.write(stock.seats - 1)
+
+
+def looks_and_charges_by_the_clock():
+    if not shop.is_paid():
+        shop.charge(f"{shop.PURCHASE}-{int(time.time())}")
+        shop.record_payment()
+
+
+def reads_one_event():
+    shop.lock(*shop.EVENTS)
+    if seats := shop.read(shop.EVENTS[0]).seats:
+        for event in shop.EVENTS:
+            shop.write(seats - 1, event=event)
+
+
+def sorts_only_equal_stocks():
+    stocks = {shop.read(event).seats for event in shop.EVENTS}
+    for event in sorted(shop.EVENTS) if len(stocks) == 1 else shop.EVENTS:
+        shop.lock(event)
+    sell_both()
+
+
+def gives_up(attempts):
+    first, second = shop.EVENTS
+    shop.lock(first)
+    if any(shop.try_lock(second) for _ in range(int(attempts))):
+        sell_both()
+
+
+def reads_at_once(sequence):
+    shop.lock(*shop.EVENTS)
+    _, _, address, base = os.environ["SHOP_URL"].split("/")
+    events = sorted(shop.EVENTS, key=lambda _: random_id() if sequence == "changing" else "")
+    connections = [socket.create_connection(address.split(":")) for _ in events]
+    for event, connection in zip(events, connections):
+        connection.sendall(f"GET /{base}/stock?event={event} HTTP/1.0\r\n\r\n".encode())
+        time.sleep(0.005)
+    for connection in connections:
+        connection.recv(1000)
+    sell_both()
 
 
 globals()[sys.argv[1]](*sys.argv[2:])

@@ -74,9 +74,10 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
     match verdict {
         Ok(verdict) => {
             say(&report.verdict(&verdict));
-            let outputs = verdict.failure.iter().flat_map(|failure| &failure.outputs);
-            for (who, output) in outputs.filter(|(_, output)| !output.is_empty()) {
-                note(&format!("\n{}", report.output(*who, output)));
+            if let Some(failure) = &verdict.failure {
+                for (who, output) in failure.outputs.iter().filter(|(_, output)| !output.is_empty()) {
+                    note(&format!("\n{}", report.output(failure.world, *who, output)));
+                }
             }
             verdict.failure.is_some().into()
         }

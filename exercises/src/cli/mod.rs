@@ -1,6 +1,7 @@
 //! `last-ticket exercise`: lists the exercises, writes the starters, shows a task, or judges a program.
 
 mod check;
+mod errors;
 mod lang;
 mod report;
 mod starters;

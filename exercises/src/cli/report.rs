@@ -1,24 +1,16 @@
-//! Puts a verdict, or the reason why there is none, into words.
-
-use std::io;
-use std::os::unix::process::ExitStatusExt as _;
+//! Puts a verdict into words: what went wrong, and what was tried.
 
 use super::TEXT_WIDTH;
 use super::lang::{Lang, plural, tr};
 use super::table::{BUYERS, Narrator, copy_name};
 use crate::catalogue::{EXERCISES, Exercise};
-use crate::judge::{Error, Failure, RUNS_MAX, Verdict};
-use crate::model::call::Next;
-use crate::model::order::{CALLS_MAX, LOSSES_MAX, REPEATS_MAX};
-use crate::model::search::STATES_MAX;
+use crate::judge::{Failure, Tried, Verdict};
+use crate::model::call::Call;
+use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
 use crate::model::shop::Wrong;
-use crate::model::{Faults, Who};
-use crate::program::http::{BODY_BYTES_MAX, BadCall, ROUTES};
-use crate::program::process::OUTPUT_BYTES_MAX;
-use crate::program::{Problem, Program};
-
-/// Steps that an error shows. An endless loop has many more.
-const SHOWN_STEPS_MAX: usize = 16;
+use crate::model::world::{Copies, World};
+use crate::model::{BOTH, Faults, Goal, Who};
+use crate::program::Program;
 
 pub(super) struct Report<'a> {
     pub(super) exercise: &'a Exercise,
@@ -28,7 +20,7 @@ pub(super) struct Report<'a> {
 
 impl Report<'_> {
     pub(super) fn verdict(&self, verdict: &Verdict) -> String {
-        let (lang, number, bounds) = (self.lang, self.exercise.number, self.bounds(verdict.orders));
+        let (lang, number, bounds) = (self.lang, self.exercise.number, self.bounds(&verdict.tried));
         if let Some(failure) = &verdict.failure {
             let (failure, judge) = (self.failure(failure), lang.command(number));
             return tr!(
@@ -41,59 +33,33 @@ impl Report<'_> {
             Some(next) => tr!(lang, "Next: {next}", "Sigue: {next}"),
             None => tr!(lang, "This was the last exercise.", "Este fue el último ejercicio."),
         };
-        tr!(
-            lang,
-            "solved: each order has the right outcome.\n{bounds}\n{next}",
-            "resuelto: cada orden da el resultado correcto.\n{bounds}\n{next}"
-        )
-    }
-
-    pub(super) fn error(&self, error: &Error) -> String {
-        let (lang, name) = (self.lang, &self.program.name);
-        match error {
-            Error::Start(error) => {
-                let reason = match error.kind() {
-                    io::ErrorKind::NotFound => tr!(lang, "it was not found", "no se encontró"),
-                    io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
-                    _ => error.to_string(),
-                };
-                let file = self.exercise.file;
-                tr!(
-                    lang,
-                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py` or `-- ./program`.",
-                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py` o `-- ./programa`."
-                )
-            }
-            Error::TooLarge => tr!(
+        let mut lines = vec![
+            tr!(
                 lang,
-                "the program has too many orders (over {RUNS_MAX} runs or {STATES_MAX} states). Make fewer calls.",
-                "el programa tiene demasiados órdenes (más de {RUNS_MAX} ejecuciones o {STATES_MAX} estados). Haz menos llamadas."
+                "solved: each order has the right outcome.",
+                "resuelto: cada orden da el resultado correcto."
             ),
-            Error::Run { who, problem, steps, output } => {
-                let (copy, problem) = (copy_name(self.exercise.goal, lang, *who), self.problem(problem));
-                let mut parts =
-                    vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
-                if !steps.is_empty() {
-                    let shown = &steps[..steps.len().min(SHOWN_STEPS_MAX)];
-                    let table = Narrator::new(self.exercise.goal, lang, &[]).table(shown, &[]);
-                    let more = if shown.len() < steps.len() { "\n…" } else { "" };
-                    parts.push(tr!(
-                        lang,
-                        "The order until then:\n{table}{more}",
-                        "El orden hasta entonces:\n{table}{more}"
-                    ));
-                }
-                parts.push(self.output(*who, output));
-                parts.join("\n\n")
-            }
+            bounds,
+        ];
+        if verdict.tried.gives_up {
+            let note = tr!(
+                lang,
+                "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a real \
+                 shop would wait or retry.",
+                "Nota: en un conflicto, un comprador puede rendirse aunque quede un asiento. La tarea lo permite; \
+                 una tienda real esperaría o reintentaría."
+            );
+            lines.push(textwrap::fill(&note, TEXT_WIDTH));
         }
+        lines.push(next);
+        lines.join("\n")
     }
 
-    pub(super) fn output(&self, who: Who, output: &str) -> String {
+    pub(super) fn output(&self, world: World, who: Who, output: &str) -> String {
         if output.is_empty() {
             return tr!(self.lang, "It printed nothing.", "No imprimió nada.");
         }
-        let (copy, lines) = (copy_name(self.exercise.goal, self.lang, who), textwrap::indent(output, "  | "));
+        let (copy, lines) = (copy_name(world, self.lang, who), textwrap::indent(output, "  | "));
         tr!(
             self.lang,
             "The end of the output of {copy}:\n{lines}",
@@ -101,11 +67,9 @@ impl Report<'_> {
         )
     }
 
-    fn failure(
-        &self,
-        Failure { wrong, steps, has_two_seats, waiting, random_names, .. }: &Failure,
-    ) -> String {
-        let (lang, wrong) = (self.lang, self.wrong(*wrong));
+    fn failure(&self, failure: &Failure) -> String {
+        let Failure { world, steps, waiting, random_names, .. } = failure;
+        let (lang, wrong) = (self.lang, self.wrong(*world, failure.wrong));
         if steps.is_empty() {
             return tr!(
                 lang,
@@ -113,31 +77,82 @@ impl Report<'_> {
                 "{wrong}. El programa terminó sin llamar a la tienda."
             );
         }
-        let table = Narrator::new(self.exercise.goal, lang, random_names).table(steps, waiting);
-        if *has_two_seats {
-            return tr!(
+        let introduction = if failure.needs_clock {
+            tr!(
                 lang,
-                "{wrong}. The program works for the last seat, but must also work for 2 seats:\n{table}",
-                "{wrong}. El programa funciona con el último asiento, pero también debe funcionar con 2:\n{table}"
-            );
-        }
-        tr!(
-            lang,
-            "{wrong}. The shortest order that shows it:\n{table}",
-            "{wrong}. El orden más corto que lo muestra:\n{table}"
-        )
+                "A key or the name of a lock is made from the clock",
+                "Una clave o el nombre de un bloqueo se crea con el reloj"
+            )
+        } else if *world == World::all(world.goal)[0] {
+            tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
+        } else {
+            let world = self.world(*world);
+            tr!(
+                lang,
+                "The program must also work for {world}",
+                "El programa también debe funcionar con {world}"
+            )
+        };
+        let table = Narrator::new(*world, lang, random_names).table(steps, waiting);
+        let cause =
+            self.cause_in_names(failure).map(|cause| format!("\n\n{}", textwrap::fill(&cause, TEXT_WIDTH)));
+        format!("{wrong}. {introduction}:\n{table}{}", cause.unwrap_or_default())
     }
 
-    fn wrong(&self, wrong: Wrong) -> String {
+    /// Says what is wrong with a key or a random name, because the table shows them only as numbers.
+    fn cause_in_names(&self, failure: &Failure) -> Option<String> {
+        if failure.needs_clock {
+            return None;
+        }
+        let calls = || failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
+        let are_all_keyed = calls().all(|call| !matches!(call, Call::Charge { key: None }));
+        if matches!(failure.wrong, Wrong::ChargedTwice { .. }) && are_all_keyed {
+            return Some(tr!(
+                self.lang,
+                "The key has changed between the charges: it is made from the clock, or from another value that changes.",
+                "La clave cambió entre los cobros: se crea con el reloj, o con otro valor que cambia."
+            ));
+        }
+        let keys = BOTH.map(|who| {
+            let own =
+                failure.steps.iter().filter(|(by, _)| *by == who).filter_map(|(_, step)| step.exchange());
+            own.filter(|(call, _)| matches!(call, Call::Charge { .. }))
+                .flat_map(|(call, _)| call.names())
+                .collect::<Vec<_>>()
+        });
+        let are_two_purchases = failure.world.copies != Copies::DoubleClick;
+        if matches!(failure.wrong, Wrong::NotCharged { .. })
+            && are_two_purchases
+            && keys[0].iter().any(|key| keys[1].contains(key))
+        {
+            return Some(tr!(
+                self.lang,
+                "Both purchases have the same key. A constant, the buyer's name and the clock do not tell them apart.",
+                "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj no las distinguen."
+            ));
+        }
+        calls().flat_map(Call::lock_names).any(|name| failure.random_names.contains(name)).then(|| {
+            tr!(
+                self.lang,
+                "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
+                "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
+            )
+        })
+    }
+
+    fn wrong(&self, world: World, wrong: Wrong) -> String {
         let lang = self.lang;
-        let about = |buyer: usize, text: String| format!("{} {text}", BUYERS[buyer]);
+        let about = |who: Who, text: String| match world.copies {
+            Copies::DoubleClick => format!("{} {text}", BUYERS[0]),
+            _ => format!("{} {text}", copy_name(world, lang, who)),
+        };
         match wrong {
             Wrong::Oversold { tickets, seats } => {
-                let s = plural(seats);
+                let (t, s) = (plural(tickets), plural(seats));
                 tr!(
                     lang,
-                    "{tickets} tickets for {seats} seat{s}",
-                    "{tickets} boletos para {seats} asiento{s}"
+                    "{tickets} ticket{t} for {seats} seat{s}",
+                    "{tickets} boleto{t} para {seats} asiento{s}"
                 )
             }
             Wrong::Unsold { tickets: 0, .. } => tr!(lang, "no ticket was sold", "no se vendió ningún boleto"),
@@ -159,20 +174,46 @@ impl Report<'_> {
                     "debe recibir un boleto por evento, o ninguno"
                 ),
             ),
-            Wrong::ChargedTwice { buyer } => about(buyer, tr!(lang, "was charged twice", "pagó dos veces")),
-            Wrong::NotCharged { buyer } => {
-                about(buyer, tr!(lang, "was never charged", "no tiene ningún cobro"))
+            Wrong::ChargedTwice { purchase } => {
+                about(purchase, tr!(lang, "was charged twice", "pagó dos veces"))
             }
-            Wrong::NotRecorded { buyer } => about(
-                buyer,
+            Wrong::NotCharged { purchase } => {
+                about(purchase, tr!(lang, "was never charged", "no tiene ningún cobro"))
+            }
+            Wrong::NotRecorded { purchase } => about(
+                purchase,
                 tr!(lang, "was charged, but no payment is recorded", "pagó, pero el pago no está registrado"),
             ),
             Wrong::Deadlock => tr!(lang, "a deadlock", "un interbloqueo (deadlock)"),
         }
     }
 
-    fn bounds(&self, orders: u64) -> String {
+    fn world(&self, world: World) -> String {
+        let (lang, seats) = (self.lang, world.seats[0]);
+        match (world.goal, world.copies) {
+            (Goal::Seat, _) => {
+                let s = plural(seats);
+                tr!(lang, "{seats} seat{s}", "{seats} asiento{s}")
+            }
+            (Goal::TwoEvents, _) => {
+                let jazz = world.seats[1];
+                tr!(
+                    lang,
+                    "stocks of {seats} (rock) and {jazz} (jazz)",
+                    "inventarios de {seats} (rock) y {jazz} (jazz)"
+                )
+            }
+            (_, Copies::DoubleClick) => tr!(lang, "a double click", "un doble clic"),
+            (_, Copies::TwoBuyers) => tr!(lang, "two buyers", "dos compradores"),
+            (_, Copies::TwoPurchases) => {
+                tr!(lang, "two purchases of one buyer", "dos compras de una persona")
+            }
+        }
+    }
+
+    fn bounds(&self, Tried { orders, worlds, has_repeats, .. }: &Tried) -> String {
         let lang = self.lang;
+        let worlds = worlds.iter().map(|world| self.world(*world)).collect::<Vec<_>>().join("; ");
         let faults = match self.exercise.faults {
             Faults::None => tr!(lang, "no pauses or lost replies", "sin pausas ni respuestas perdidas"),
             Faults::LongPause => tr!(
@@ -187,109 +228,18 @@ impl Report<'_> {
                 "{LOSSES_MAX} peticiones o respuestas perdidas"
             ),
         };
-        let text = tr!(
+        let mut text = tr!(
             lang,
-            "Orders tried: {orders}. Bounds: 2 copies; {faults}; a call that is repeated in a loop is followed \
-             up to {REPEATS_MAX} times, and reordered only the first times.",
-            "Órdenes probados: {orders}. Límites: 2 copias; {faults}; una llamada que se repite en un bucle se \
-             sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras."
+            "Orders tried: {orders}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
+            "Órdenes probados: {orders}. Casos: {worlds}. Límites: 2 copias; {faults}."
         );
+        if *has_repeats {
+            text += &tr!(
+                lang,
+                " A repeated call is followed up to {REPEATS_MAX} times, and reordered only the first times.",
+                " Una llamada repetida se sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras."
+            );
+        }
         textwrap::fill(&text, TEXT_WIDTH)
-    }
-
-    fn problem(&self, problem: &Problem) -> String {
-        let lang = self.lang;
-        match problem {
-            Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
-                (Some(code), _) => tr!(
-                    lang,
-                    "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
-                    "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
-                ),
-                (None, signal) => {
-                    tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
-                }
-            },
-            Problem::Silent => {
-                let time = humantime::format_duration(self.program.timeout);
-                tr!(
-                    lang,
-                    "hangs: no call and no end for {time}.\nIt may wait only for the shop. If it is just slow, raise --timeout.",
-                    "está colgado: no llamó ni terminó en {time}.\nSolo debe esperar a la tienda. Si es lento, aumenta --timeout."
-                )
-            }
-            Problem::Flood => {
-                let size = OUTPUT_BYTES_MAX >> 20;
-                tr!(
-                    lang,
-                    "printed more than {size} MiB. Look for a loop that prints.",
-                    "imprimió más de {size} MiB. Busca un bucle que imprime."
-                )
-            }
-            Problem::Endless => tr!(
-                lang,
-                "retries for ever.\nThe limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
-                "reintenta sin fin.\nEl límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en total."
-            ),
-            Problem::Disconnected => tr!(
-                lang,
-                "closed a connection before the reply. Wait for each reply, without a timeout.",
-                "cerró una conexión antes de la respuesta. Espera cada respuesta, sin límite de tiempo."
-            ),
-            Problem::BadCall { request, reason } => {
-                let (reason, calls) = (self.bad_call(reason), lang.command("calls"));
-                tr!(
-                    lang,
-                    "sent `{request:.80}`: {reason}.\nSee: {calls}",
-                    "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
-                )
-            }
-            Problem::Differs { before, now } => self.difference(before, now),
-            Problem::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
-        }
-    }
-
-    fn difference(&self, before: &Next, now: &Next) -> String {
-        let mut narrator = Narrator::new(self.exercise.goal, self.lang, &[]);
-        let [before, now] = [before, now].map(|next| match next {
-            Next::Call(call) => narrator.call(call),
-            Next::End | Next::Sleep => tr!(self.lang, "no further call", "ninguna llamada más"),
-        });
-        tr!(
-            self.lang,
-            "acts differently in the same order.\nOne run: `{before}`. Another run: `{now}`.\n\
-             Keys may be random, but chance, the clock, threads or files must not choose the next call.",
-            "actúa distinto en el mismo orden.\nUna ejecución: `{before}`. Otra: `{now}`.\n\
-             Las claves pueden ser aleatorias, pero el azar, el reloj, los hilos o los archivos no deben elegir la llamada."
-        )
-    }
-
-    fn bad_call(&self, reason: &BadCall) -> String {
-        let lang = self.lang;
-        match reason {
-            BadCall::Route => tr!(
-                lang,
-                "there is no such call.\nThe calls are {ROUTES}",
-                "esa llamada no existe.\nLas llamadas son {ROUTES}"
-            ),
-            BadCall::Body => tr!(
-                lang,
-                "the body must be a form or a JSON object of at most {BODY_BYTES_MAX} bytes",
-                "el cuerpo debe ser un formulario o un objeto JSON de {BODY_BYTES_MAX} bytes como máximo"
-            ),
-            BadCall::Missing(name) => tr!(lang, "`{name}` is missing", "falta `{name}`"),
-            BadCall::Invalid(name, value) => {
-                let value = value.escape_debug().to_string();
-                tr!(lang, "`{name}` cannot be \"{value:.80}\"", "`{name}` no puede ser \"{value:.80}\"")
-            }
-            BadCall::Unexpected(name) => {
-                let name = name.escape_debug().to_string();
-                tr!(
-                    lang,
-                    "`{name:.80}` is unknown here, or given twice",
-                    "`{name:.80}` no existe aquí, o aparece dos veces"
-                )
-            }
-        }
     }
 }

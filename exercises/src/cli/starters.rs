@@ -71,7 +71,20 @@ pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
 
 pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> String {
     let (number, title) = (exercise.number, exercise.title[lang as usize]);
-    let task = textwrap::fill(exercise.task[lang as usize], TEXT_WIDTH);
+    let further_cases = if exercise.goal.is_payment() {
+        tr!(
+            lang,
+            "The judge also tries two different purchases of Ana.",
+            "El juez también prueba dos compras distintas de Ana."
+        )
+    } else {
+        tr!(
+            lang,
+            "The judge also tries other numbers of seats: the stock must stay right.",
+            "El juez también prueba otras cantidades de asientos: el inventario debe seguir siendo correcto."
+        )
+    };
+    let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), TEXT_WIDTH);
     let (check, judge) = (language.check_command(exercise, lang), lang.command(number));
     tr!(
         lang,

@@ -7,13 +7,14 @@ use comfy_table::{Table, presets};
 use super::lang::{Lang, plural, tr};
 use crate::model::call::{Call, Name, Reply};
 use crate::model::order::{Loss, Step};
+use crate::model::world::{Copies, World};
 use crate::model::{Goal, Who};
 
 pub(super) const BUYERS: [&str; 2] = ["Ana", "Ben"];
 
 /// Finds the words for the steps of one order.
 pub(super) struct Narrator<'a> {
-    goal: Goal,
+    world: World,
     lang: Lang,
     random_names: &'a [Name],
     shows_lock_names: bool,
@@ -23,10 +24,10 @@ pub(super) struct Narrator<'a> {
 }
 
 impl<'a> Narrator<'a> {
-    pub(super) fn new(goal: Goal, lang: Lang, random_names: &'a [Name]) -> Self {
+    pub(super) fn new(world: World, lang: Lang, random_names: &'a [Name]) -> Self {
         let (numbered, charged_keys) = Default::default();
         Self {
-            goal,
+            world,
             lang,
             random_names,
             shows_lock_names: true,
@@ -48,7 +49,8 @@ impl<'a> Narrator<'a> {
             let call = self.call(call);
             cells.push((*who, tr!(self.lang, "{call}: waits for ever", "{call}: espera para siempre")));
         }
-        let header = [String::new(), copy_name(self.goal, self.lang, 0), copy_name(self.goal, self.lang, 1)];
+        let header =
+            [String::new(), copy_name(self.world, self.lang, 0), copy_name(self.world, self.lang, 1)];
         let rows = cells.into_iter().zip(1..).map(|((who, text), number)| {
             let mut row = [format!("{number}"), String::new(), String::new()];
             row[1 + who] = text;
@@ -104,6 +106,7 @@ impl<'a> Narrator<'a> {
                 let whose = ["her", "his"][who];
                 tr!(lang, "(paused; {whose} lock expires)", "(en pausa; su bloqueo caduca)")
             }
+            Step::End => tr!(lang, "(ends; the locks are released)", "(termina; se liberan sus bloqueos)"),
         }
     }
 
@@ -140,7 +143,7 @@ impl<'a> Narrator<'a> {
     /// Names the event or the locks of a call, if the order has more than one.
     fn object(&mut self, call: &Call) -> String {
         match call {
-            Call::Read { event, .. } | Call::Write { event, .. } if self.goal == Goal::TwoEvents => {
+            Call::Read { event, .. } | Call::Write { event, .. } if self.world.goal == Goal::TwoEvents => {
                 format!(" {event}")
             }
             _ if self.shows_lock_names => call.lock_names().iter().map(|name| self.lock_name(name)).collect(),
@@ -169,11 +172,12 @@ impl<'a> Narrator<'a> {
     }
 }
 
-pub(super) fn copy_name(goal: Goal, lang: Lang, who: Who) -> String {
-    let click = who + 1;
-    match goal {
-        Goal::SamePurchase => tr!(lang, "Ana (click {click})", "Ana (clic {click})"),
-        _ => BUYERS[who].into(),
+pub(super) fn copy_name(world: World, lang: Lang, who: Who) -> String {
+    let number = who + 1;
+    match world.copies {
+        Copies::TwoBuyers => BUYERS[who].into(),
+        Copies::DoubleClick => tr!(lang, "Ana (click {number})", "Ana (clic {number})"),
+        Copies::TwoPurchases => tr!(lang, "Ana (purchase {number})", "Ana (compra {number})"),
     }
 }
 

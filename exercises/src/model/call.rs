@@ -30,6 +30,13 @@ impl Call {
     }
 
     /// Returns all texts that the program has chosen.
+    pub(crate) fn names(&self) -> &[Name] {
+        match self {
+            Self::Charge { key } => key.as_slice(),
+            _ => self.lock_names(),
+        }
+    }
+
     pub(crate) fn names_mut(&mut self) -> &mut [Name] {
         match self {
             Self::Lock { names, .. } | Self::Unlock { names } => names,

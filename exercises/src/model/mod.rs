@@ -6,6 +6,7 @@ mod locks;
 pub(crate) mod order;
 pub(crate) mod search;
 pub(crate) mod shop;
+pub(crate) mod world;
 
 /// One of the two copies of the learner's program, as an index.
 pub(crate) type Who = usize;
@@ -23,7 +24,7 @@ pub(crate) enum Goal {
     Seat,
     /// Two buyers want a seat for each of two events, or none.
     TwoEvents,
-    /// Both copies pay for the same purchase.
+    /// A purchase is paid once, also if both copies pay for it.
     SamePurchase,
     /// Each copy pays for its own purchase.
     OwnPurchase,
@@ -32,11 +33,6 @@ pub(crate) enum Goal {
 impl Goal {
     pub(crate) fn events(self) -> &'static [&'static str] {
         if self == Self::TwoEvents { &["rock", "jazz"] } else { &["gala"] }
-    }
-
-    /// Returns the buyer for whom a copy works: 0 is Ana, 1 is Ben.
-    pub(crate) fn buyer(self, who: Who) -> usize {
-        if self == Self::SamePurchase { 0 } else { who }
     }
 
     pub(crate) fn is_payment(self) -> bool {

@@ -2,8 +2,9 @@
 
 use super::call::{Call, Name, Reply};
 use super::locks::Locks;
-use super::shop::Shop;
-use super::{BOTH, Faults, Goal, Who, other};
+use super::shop::{Shop, Wrong};
+use super::world::World;
+use super::{BOTH, Faults, Who, other};
 
 /// Requests and replies that are lost in one order. With two, a single retry is not enough.
 pub(crate) const LOSSES_MAX: u8 = 2;
@@ -20,6 +21,8 @@ pub(crate) struct Order {
     faults: Faults,
     faults_used: u8,
     paused: Option<Who>,
+    /// Whether the copies have run at the same time, or one has lost its locks.
+    had_conflict: bool,
     copies: [Progress; 2],
 }
 
@@ -28,6 +31,8 @@ pub(crate) enum Step {
     Call(Call, Reply),
     Lost(Call, Loss),
     Pause,
+    /// The copy ends while it holds locks.
+    End,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +48,7 @@ pub(super) struct Situation {
     held: [Vec<Name>; 2],
     faults_used: u8,
     paused: Option<Who>,
+    had_conflict: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -59,20 +65,21 @@ impl Step {
         match self {
             Self::Call(call, reply) => Some((call, *reply)),
             Self::Lost(call, _) => Some((call, Reply::Timeout)),
-            Self::Pause => None,
+            Self::Pause | Self::End => None,
         }
     }
 }
 
 impl Order {
-    pub(crate) fn new(goal: Goal, faults: Faults, seats: i32) -> Self {
+    pub(crate) fn new(world: World, faults: Faults) -> Self {
         Self {
             steps: Vec::new(),
-            shop: Shop::new(goal, seats),
+            shop: Shop::new(world),
             locks: Locks::default(),
             faults,
             faults_used: 0,
             paused: None,
+            had_conflict: false,
             copies: Default::default(),
         }
     }
@@ -83,6 +90,7 @@ impl Order {
         if self.is_paused(who) || matches!((call, reply), (Call::Write { .. }, Reply::Done)) {
             self.paused = None;
         }
+        self.had_conflict |= !self.is_alone(who);
         self.count_repeats(who, call, reply);
         self.steps.push((who, Step::Call(call.clone(), reply)));
         Some(reply)
@@ -105,12 +113,13 @@ impl Order {
     pub(super) fn can_pause(&self, who: Who) -> bool {
         matches!(self.faults, Faults::LongPause | Faults::AnyPause)
             && self.faults_used == 0
-            && !self.locks.held_by(who).is_empty()
+            && self.holds_locks(who)
     }
 
     pub(super) fn pause(&mut self, who: Who) {
         self.locks.end_session(who);
         self.faults_used += 1;
+        self.had_conflict = true;
         self.paused = (self.faults == Faults::LongPause).then_some(who);
         self.steps.push((who, Step::Pause));
     }
@@ -120,6 +129,26 @@ impl Order {
         if !std::mem::replace(&mut self.copies[who].has_ended, true) {
             self.locks.end_session(who);
         }
+    }
+
+    /// Adds the end of a copy as a step of its own.
+    pub(super) fn end_as_step(&mut self, who: Who) {
+        self.end(who);
+        self.copies[who].is_polling = false;
+        self.steps.push((who, Step::End));
+    }
+
+    /// Checks what must be true when both copies have ended.
+    pub(crate) fn wrong_at_end(&self) -> Option<Wrong> {
+        self.shop.wrong_at_end(self.had_conflict)
+    }
+
+    pub(crate) fn world(&self) -> World {
+        self.shop.world
+    }
+
+    pub(super) fn holds_locks(&self, who: Who) -> bool {
+        !self.locks.held_by(who).is_empty()
     }
 
     /// Returns the calls of one copy with their replies.
@@ -150,7 +179,8 @@ impl Order {
 
     pub(super) fn situation(&self) -> Situation {
         let held = BOTH.map(|who| self.locks.held_by(who));
-        Situation { shop: self.shop.clone(), held, faults_used: self.faults_used, paused: self.paused }
+        let Self { faults_used, paused, had_conflict, .. } = *self;
+        Situation { shop: self.shop.clone(), held, faults_used, paused, had_conflict }
     }
 
     fn count_repeats(&mut self, who: Who, call: &Call, reply: Reply) {

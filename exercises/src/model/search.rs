@@ -6,6 +6,9 @@
 //!
 //! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if the loop
 //! ends. Otherwise the copy waits, as it would for a lock.
+//!
+//! A copy that ends with locks keeps them for a moment after its last call. Only a call that does not wait for a lock
+//! can notice this. So the end is a move of its own only in programs that have such a call.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -28,6 +31,10 @@ pub(crate) struct Findings {
     pub(crate) complete: Vec<Order>,
     /// The complete orders, and those that are as long as the one that stopped the search.
     pub(crate) orders: u64,
+    /// Whether a copy has repeated a call so often that the search has left out some orders.
+    pub(crate) has_repeats: bool,
+    /// Whether a buyer has given up in a conflict, although a seat was free.
+    pub(crate) gives_up: bool,
 }
 
 /// Why a search ended early.
@@ -38,21 +45,24 @@ pub(crate) enum Stop {
 }
 
 pub(crate) fn search(start: Order, behaviour: &mut Behaviour) -> Findings {
+    let views = BOTH.map(|who| View::start(start.world(), who));
     let mut search = Search {
+        ends_are_moves: behaviour.has_call(|call| matches!(call, Call::Lock { wait: false, .. })),
         behaviour,
         by_length: BTreeMap::new(),
         asked: HashSet::new(),
         findings: Findings::default(),
     };
-    search.add(State { order: start, views: View::START, orders: 1 });
+    search.add(State { order: start, views, orders: 1 });
     let stop = search.run();
     Findings { stop, ..search.findings }
 }
 
 struct Search<'a> {
     behaviour: &'a mut Behaviour,
+    ends_are_moves: bool,
     by_length: BTreeMap<usize, Level>,
-    asked: HashSet<View>,
+    asked: HashSet<(Who, View)>,
     findings: Findings,
 }
 
@@ -99,7 +109,7 @@ impl Search<'_> {
 
     fn add(&mut self, mut state: State) {
         for who in BOTH {
-            if self.behaviour.next(state.views[who]) == Some(&Next::End) {
+            if self.is_at_end(&state, who) && !(self.ends_are_moves && state.order.holds_locks(who)) {
                 state.order.end(who);
             }
         }
@@ -137,9 +147,9 @@ impl Search<'_> {
     }
 
     fn ask_if_unknown(&mut self, state: &State) -> bool {
-        let unknown = state.views.map(|view| self.behaviour.next(view).is_none());
+        let unknown = BOTH.map(|who| self.behaviour.next(who, state.views[who]).is_none());
         for who in BOTH {
-            if unknown[who] && self.asked.insert(state.views[who]) {
+            if unknown[who] && self.asked.insert((who, state.views[who])) {
                 self.findings.questions.push((state.order.clone(), who));
             }
         }
@@ -147,7 +157,7 @@ impl Search<'_> {
     }
 
     fn add_faults(&mut self, state: &State, who: Who) {
-        if state.order.can_pause(who) {
+        if state.order.can_pause(who) && !self.is_at_end(state, who) {
             let mut paused = state.clone();
             paused.order.pause(who);
             self.add(paused);
@@ -156,7 +166,7 @@ impl Search<'_> {
             for loss in [Loss::Reply, Loss::Request] {
                 let mut lost = state.clone();
                 lost.order.lose(who, &call, loss);
-                lost.views[who] = self.behaviour.after(lost.views[who], Reply::Timeout);
+                lost.views[who] = self.behaviour.after(who, lost.views[who], Reply::Timeout);
                 self.add(lost);
             }
         }
@@ -169,11 +179,12 @@ impl Search<'_> {
         if let Some(&who) = waiting.iter().find(|&&who| !wants_lock(who)) {
             return Some(Stop::Endless(state.order, who));
         }
-        let wrong = if waiting.is_empty() { state.order.shop.wrong_at_end() } else { Some(Wrong::Deadlock) };
+        let wrong = if waiting.is_empty() { state.order.wrong_at_end() } else { Some(Wrong::Deadlock) };
         if let Some(wrong) = wrong {
             return Some(Stop::Wrong(state.order, wrong));
         }
         self.findings.orders = self.findings.orders.saturating_add(state.orders);
+        self.findings.gives_up |= state.order.shop.unsold(2).is_some();
         self.findings.complete.push(state.order);
         None
     }
@@ -184,11 +195,12 @@ impl Search<'_> {
         self.step(&mut state, who)?;
         let other_waits = state.order.is_polling(who) && self.step_with_news(from, other(who)).is_none();
         while state.order.is_polling(who) && state.order.shop.wrong_now().is_none() {
+            self.findings.has_repeats = true;
             // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in between.
             if other_waits && let Some(state) = self.step_with_news(&state, other(who)) {
                 return Some(state);
             }
-            let repeats_a_call = match self.behaviour.next(state.views[who]) {
+            let repeats_a_call = match self.behaviour.next(who, state.views[who]) {
                 Some(Next::Call(call)) => state.order.seen_by(who).any(|(seen, _)| seen.is_like(call)),
                 Some(Next::Sleep) => return None,
                 Some(Next::End) | None => false,
@@ -211,14 +223,22 @@ impl Search<'_> {
     }
 
     fn step(&mut self, state: &mut State, who: Who) -> Option<()> {
+        if self.is_at_end(state, who) && !state.order.has_ended(who) {
+            state.order.end_as_step(who);
+            return Some(());
+        }
         let call = self.next_call(state, who)?;
         let reply = state.order.call(who, &call)?;
-        state.views[who] = self.behaviour.after(state.views[who], reply);
+        state.views[who] = self.behaviour.after(who, state.views[who], reply);
         Some(())
     }
 
+    fn is_at_end(&self, state: &State, who: Who) -> bool {
+        self.behaviour.next(who, state.views[who]) == Some(&Next::End)
+    }
+
     fn next_call(&self, state: &State, who: Who) -> Option<Call> {
-        match self.behaviour.next(state.views[who])? {
+        match self.behaviour.next(who, state.views[who])? {
             Next::Call(call) => Some(call.clone()),
             Next::End | Next::Sleep => None,
         }

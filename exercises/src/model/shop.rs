@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::call::{Call, Name, Reply};
 use super::locks::Locks;
-use super::{BOTH, Goal, Who};
+use super::world::World;
+use super::{BOTH, Who};
 
 /// A wrong outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,23 +27,22 @@ pub(crate) enum Wrong {
         buyer: usize,
     },
     ChargedTwice {
-        buyer: usize,
+        purchase: usize,
     },
     NotCharged {
-        buyer: usize,
+        purchase: usize,
     },
     NotRecorded {
-        buyer: usize,
+        purchase: usize,
     },
     Deadlock,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Shop {
-    goal: Goal,
-    capacity: i32,
+    pub(super) world: World,
     stock: BTreeMap<&'static str, Stock>,
-    /// By buyer, as is `recorded`.
+    /// By purchase, as is `recorded`.
     charges: [u32; 2],
     recorded: [bool; 2],
     keys: BTreeSet<Name>,
@@ -50,6 +50,8 @@ pub(crate) struct Shop {
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Stock {
+    /// The seats that were free at the start.
+    capacity: i32,
     seats: i32,
     version: u64,
     /// The highest token that a call has stored.
@@ -58,15 +60,17 @@ struct Stock {
 }
 
 impl Shop {
-    pub(super) fn new(goal: Goal, capacity: i32) -> Self {
-        let stock = Stock { seats: capacity, version: 1, fence: 0, tickets: [0; 2] };
-        let stock = goal.events().iter().map(|&event| (event, stock.clone())).collect();
-        Self { goal, capacity, stock, charges: [0; 2], recorded: [false; 2], keys: BTreeSet::new() }
+    pub(super) fn new(world: World) -> Self {
+        let stock = world.goal.events().iter().enumerate().map(|(index, &event)| {
+            let (seats, version) = (world.seats[index], world.first_version(index));
+            (event, Stock { capacity: seats, seats, version, fence: 0, tickets: [0; 2] })
+        });
+        Self { world, stock: stock.collect(), charges: [0; 2], recorded: [false; 2], keys: BTreeSet::new() }
     }
 
     /// Executes a call. Returns `None` if it must wait for a lock.
     pub(super) fn execute(&mut self, locks: &mut Locks, who: Who, call: &Call) -> Option<Reply> {
-        let buyer = self.goal.buyer(who);
+        let purchase = self.world.purchase(who);
         Some(match *call {
             Call::Read { event, token } => {
                 let stock = self.stock(event);
@@ -84,11 +88,11 @@ impl Shop {
                 stock.fence = token.unwrap_or(stock.fence);
                 stock.version += 1;
                 stock.seats = seats;
-                stock.tickets[buyer] += tickets;
+                stock.tickets[purchase] += tickets;
                 Reply::Done
             }
             Call::Lock { ref names, wait } => match locks.acquire(who, names) {
-                Some(token) => Reply::Granted { token },
+                Some(token) => Reply::Granted { token: self.world.earlier_tokens() + token },
                 None if wait => return None,
                 None => Reply::Busy,
             },
@@ -97,11 +101,11 @@ impl Shop {
                 names.iter().for_each(|name| locks.release(who, name));
                 Reply::Done
             }
-            Call::LookUp => Reply::Paid(self.recorded[buyer]),
-            Call::Record => Reply::Created(!std::mem::replace(&mut self.recorded[buyer], true)),
+            Call::LookUp => Reply::Paid(self.recorded[purchase]),
+            Call::Record => Reply::Created(!std::mem::replace(&mut self.recorded[purchase], true)),
             Call::Charge { ref key } => {
                 if key.as_ref().is_none_or(|key| self.keys.insert(key.clone())) {
-                    self.charges[buyer] += 1;
+                    self.charges[purchase] += 1;
                 }
                 Reply::Done
             }
@@ -110,27 +114,34 @@ impl Shop {
 
     /// Checks what must be true after each call.
     pub(crate) fn wrong_now(&self) -> Option<Wrong> {
-        let mut sold = self.stock.values().map(|stock| stock.tickets.iter().sum());
-        if let Some(tickets) = sold.find(|&tickets| tickets > self.capacity) {
-            return Some(Wrong::Oversold { tickets, seats: self.capacity });
+        if let Some(stock) = self.stock.values().find(|stock| stock.sold() > stock.capacity) {
+            return Some(Wrong::Oversold { tickets: stock.sold(), seats: stock.capacity });
         }
-        self.charges.iter().position(|&charges| charges > 1).map(|buyer| Wrong::ChargedTwice { buyer })
+        self.charges.iter().position(|&charges| charges > 1).map(|purchase| Wrong::ChargedTwice { purchase })
     }
 
-    /// Checks what must be true when both copies have ended.
-    pub(crate) fn wrong_at_end(&self) -> Option<Wrong> {
-        if self.goal.is_payment() {
-            BOTH.into_iter().find_map(|who| self.wrong_payment(self.goal.buyer(who)))
+    /// Checks what must be true when both copies have ended. After a conflict, one buyer may give up, but not both.
+    pub(super) fn wrong_at_end(&self, had_conflict: bool) -> Option<Wrong> {
+        if self.world.goal.is_payment() {
+            BOTH.into_iter().find_map(|who| self.wrong_payment(self.world.purchase(who)))
         } else {
-            self.wrong_sale()
+            self.wrong_sale().or_else(|| self.unsold(if had_conflict { 1 } else { 2 }))
         }
     }
 
-    fn wrong_payment(&self, buyer: usize) -> Option<Wrong> {
-        if self.charges[buyer] == 0 {
-            return Some(Wrong::NotCharged { buyer });
+    /// Checks that this many buyers have their tickets, as far as there were seats.
+    pub(super) fn unsold(&self, buyers: i32) -> Option<Wrong> {
+        let scarcest = self.stock.values().min_by_key(|stock| stock.capacity)?;
+        let (tickets, seats) = (scarcest.sold(), scarcest.capacity);
+        (!self.world.goal.is_payment() && tickets < seats.min(buyers))
+            .then_some(Wrong::Unsold { tickets, seats })
+    }
+
+    fn wrong_payment(&self, purchase: usize) -> Option<Wrong> {
+        if self.charges[purchase] == 0 {
+            return Some(Wrong::NotCharged { purchase });
         }
-        (!self.recorded[buyer]).then_some(Wrong::NotRecorded { buyer })
+        (!self.recorded[purchase]).then_some(Wrong::NotRecorded { purchase })
     }
 
     fn wrong_sale(&self) -> Option<Wrong> {
@@ -141,16 +152,18 @@ impl Shop {
             }
         }
         self.stock.values().find_map(|stock| {
-            let tickets = stock.tickets.iter().sum();
-            let free = self.capacity - tickets;
-            if stock.seats != free {
-                return Some(Wrong::Miscounted { stored: stock.seats, free });
-            }
-            (free > 0).then_some(Wrong::Unsold { tickets, seats: self.capacity })
+            let free = stock.capacity - stock.sold();
+            (stock.seats != free).then_some(Wrong::Miscounted { stored: stock.seats, free })
         })
     }
 
     fn stock(&mut self, event: &str) -> &mut Stock {
         self.stock.get_mut(event).expect("the event was checked with the request")
+    }
+}
+
+impl Stock {
+    fn sold(&self) -> i32 {
+        self.tickets.iter().sum()
     }
 }

@@ -12,12 +12,16 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
+use crate::model::Who;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Name, Next, Reply};
-use crate::model::{Goal, Who};
+use crate::model::world::World;
 use http::{BadCall, Server};
 use process::Process;
 use renaming::Renaming;
+
+/// How long a copy that acts differently gets to send a second call, which would explain the difference.
+const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 
 /// The learner's command.
 pub(crate) struct Program {
@@ -35,6 +39,8 @@ pub(crate) enum Problem {
     Endless,
     /// It closed the connection before the reply.
     Disconnected,
+    /// It sent a call before it had the reply to the one before.
+    TwoCalls,
     BadCall {
         request: String,
         reason: BadCall,
@@ -59,14 +65,14 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    pub(crate) async fn start(program: &Program, goal: Goal, who: Who) -> io::Result<Self> {
-        let server = Server::start(goal).await?;
-        let mut events = goal.events().to_vec();
+    pub(crate) async fn start(program: &Program, world: World, who: Who) -> io::Result<Self> {
+        let server = Server::start(world.goal).await?;
+        let mut events = world.goal.events().to_vec();
         events.rotate_left(who);
         let variables = [
             ("SHOP_URL", server.url.as_str()),
-            ("BUYER", ["ana", "ben"][goal.buyer(who)]),
-            ("PURCHASE", ["purchase-1", "purchase-2"][goal.buyer(who)]),
+            ("BUYER", ["ana", "ben"][world.buyer(who)]),
+            ("PURCHASE", ["purchase-1", "purchase-2"][world.purchase(who)]),
             ("EVENTS", &events.join(" ")),
         ];
         let process = Process::start(program, &variables)?;
@@ -86,13 +92,26 @@ impl Running {
         if self.renaming.unify(&now, before, known) {
             return Ok(());
         }
+        self.hold(SECOND_CALL_WAIT).await?;
         Err(Problem::Differs { before: Box::new(before.clone()), now: Box::new(now) })
+    }
+
+    /// Delays the reply to a call, and checks that the copy waits for it.
+    pub(crate) async fn hold(&mut self, time: Duration) -> Result<(), Problem> {
+        let Some(reply_to) = &self.reply_to else { return Ok(()) };
+        match tokio::time::timeout(time, self.server.calls.recv()).await {
+            Ok(_) if reply_to.is_closed() => Err(Problem::Disconnected),
+            Ok(_) => Err(Problem::TwoCalls),
+            Err(_elapsed) => Ok(()),
+        }
     }
 
     pub(crate) fn answer(&mut self, reply: Reply) -> Result<(), Problem> {
         self.next = None;
         let reply_to = self.reply_to.take().expect("only a call is answered");
-        reply_to.send(reply).map_err(|_| Problem::Disconnected)
+        let has_second_call = !self.server.calls.is_empty();
+        reply_to.send(reply).map_err(|_| Problem::Disconnected)?;
+        if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
     }
 
     /// Returns the names of earlier runs for which this run has chosen others.

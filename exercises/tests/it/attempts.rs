@@ -97,8 +97,8 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
 fn merged_orders_are_all_counted() {
     let Some(folder) = Folder::with_curl() else { return };
     let script = r#"curl "$SHOP_URL/payment"; curl -X POST "$SHOP_URL/charge" -H "Idempotency-Key: $PURCHASE"; curl -X POST "$SHOP_URL/payment""#;
-    // Two sequences of three calls have 6! / (3! 3!) = 20 orders. One more runs the copies one after the other.
-    folder.sh("5", script).shows(0, "Orders tried: 21.");
+    // Two sequences of three calls have 6! / (3! 3!) = 20 orders, in each of the two worlds.
+    folder.sh("5", script).shows(0, "Orders tried: 40.");
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn a_program_that_acts_differently_gets_no_verdict() {
         .shows(3, "acts differently")
         .shows(3, "One run: `read`. Another run: `look up`");
     let other_lock = r#"set $EVENTS; mkdir lock-$BUYER || shift; curl "$SHOP_URL/lock" -d name=$1"#;
-    folder.sh("7", other_lock).shows(3, "acts differently");
+    folder.sh("7", other_lock).shows(3, "acts differently").shows(3, "The lock changes from run to run");
 }
 
 #[test]

@@ -3,6 +3,9 @@
 
 mod attempts;
 mod bad_programs;
+mod causes;
 mod commands;
+mod mutants;
 mod starters;
 mod support;
+mod worlds;

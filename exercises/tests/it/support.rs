@@ -97,6 +97,11 @@ impl Run {
     }
 }
 
+/// Call it only after [`Folder::with_python`].
+pub(crate) fn python() -> Command {
+    Command::new(PYTHON.as_deref().unwrap())
+}
+
 /// The interpreter itself: the wrapper of a version manager would take most of the time.
 static PYTHON: LazyLock<Option<String>> = LazyLock::new(|| {
     let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().ok()?;

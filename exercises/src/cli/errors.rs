@@ -1,0 +1,198 @@
+//! Puts into words why there is no verdict.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt as _;
+
+use super::lang::tr;
+use super::report::Report;
+use super::table::{Narrator, copy_name};
+use crate::judge::{Error, RUNS_MAX};
+use crate::model::call::{Call, Next};
+use crate::model::order::{CALLS_MAX, REPEATS_MAX};
+use crate::model::search::STATES_MAX;
+use crate::model::world::World;
+use crate::program::Problem;
+use crate::program::http::{BODY_BYTES_MAX, BadCall, ROUTES};
+use crate::program::process::OUTPUT_BYTES_MAX;
+
+/// Steps that an error shows. An endless loop has many more.
+const SHOWN_STEPS_MAX: usize = 16;
+
+impl Report<'_> {
+    pub(super) fn error(&self, error: &Error) -> String {
+        let (lang, name) = (self.lang, &self.program.name);
+        match error {
+            Error::Start(error) => {
+                let reason = match error.kind() {
+                    io::ErrorKind::NotFound => tr!(lang, "it was not found", "no se encontró"),
+                    io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
+                    _ => error.to_string(),
+                };
+                let file = self.exercise.file;
+                tr!(
+                    lang,
+                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py` or `-- ./program`.",
+                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py` o `-- ./programa`."
+                )
+            }
+            Error::TooLarge => tr!(
+                lang,
+                "the verdict is unknown: the program has too many orders (over {RUNS_MAX} runs or {STATES_MAX} states). Make fewer calls.",
+                "el veredicto es desconocido: el programa tiene demasiados órdenes (más de {RUNS_MAX} ejecuciones o {STATES_MAX} estados). Haz menos llamadas."
+            ),
+            Error::Run { world, who, problem, steps, output } => {
+                let (copy, problem) = (copy_name(*world, lang, *who), self.problem(*world, problem));
+                let mut parts =
+                    vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
+                if !steps.is_empty() {
+                    let shown = &steps[..steps.len().min(SHOWN_STEPS_MAX)];
+                    let table = Narrator::new(*world, lang, &[]).table(shown, &[]);
+                    let more = if shown.len() < steps.len() { "\n…" } else { "" };
+                    parts.push(tr!(
+                        lang,
+                        "The order until then:\n{table}{more}",
+                        "El orden hasta entonces:\n{table}{more}"
+                    ));
+                }
+                parts.push(self.output(*world, *who, output));
+                parts.join("\n\n")
+            }
+        }
+    }
+
+    fn problem(&self, world: World, problem: &Problem) -> String {
+        let lang = self.lang;
+        match problem {
+            Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
+                (Some(code), _) => tr!(
+                    lang,
+                    "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
+                    "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
+                ),
+                (None, signal) => {
+                    tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
+                }
+            },
+            Problem::Silent => {
+                let time = humantime::format_duration(self.program.timeout);
+                tr!(
+                    lang,
+                    "hangs: no call and no end for {time}.\nIt may wait only for the shop. If it is just slow, raise --timeout.",
+                    "está colgado: no llamó ni terminó en {time}.\nSolo debe esperar a la tienda. Si es lento, aumenta --timeout."
+                )
+            }
+            Problem::Flood => {
+                let size = OUTPUT_BYTES_MAX >> 20;
+                tr!(
+                    lang,
+                    "printed more than {size} MiB. Print less.",
+                    "imprimió más de {size} MiB. Imprime menos."
+                )
+            }
+            Problem::Endless => tr!(
+                lang,
+                "retries for ever.\nThe limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
+                "reintenta sin fin.\nEl límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en total."
+            ),
+            Problem::Disconnected => tr!(
+                lang,
+                "closed a connection before the reply. Wait for each reply, without a timeout.",
+                "cerró una conexión antes de la respuesta. Espera cada respuesta, sin límite de tiempo."
+            ),
+            Problem::TwoCalls => tr!(
+                lang,
+                "made two calls at once.\nWait for each reply before the next call: use no threads or background jobs.",
+                "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: no uses hilos ni tareas en segundo plano."
+            ),
+            Problem::BadCall { request, reason } => {
+                let (reason, calls) = (self.bad_call(reason), lang.command("calls"));
+                tr!(
+                    lang,
+                    "sent `{request:.80}`: {reason}.\nSee: {calls}",
+                    "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
+                )
+            }
+            Problem::Differs { before, now } => self.difference(world, before, now),
+            Problem::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
+        }
+    }
+
+    /// Names the cause by the part of the call that differs.
+    fn difference(&self, world: World, before: &Next, now: &Next) -> String {
+        let lang = self.lang;
+        let calls = match (before, now) {
+            (Next::Call(before), Next::Call(now)) => Some((before, now)),
+            _ => None,
+        };
+        let cause = match calls {
+            Some((Call::Charge { key: Some(_) }, Call::Charge { key: Some(_) })) => {
+                return tr!(
+                    lang,
+                    "makes its key from the clock, or from another value that changes.\n\
+                     After the same replies, one run repeated its key and another run sent a new one.",
+                    "crea su clave con el reloj, o con otro valor que cambia.\n\
+                     Tras las mismas respuestas, una ejecución repitió su clave y otra envió una nueva."
+                );
+            }
+            Some((Call::Lock { names: a, .. }, Call::Lock { names: b, .. }))
+            | Some((Call::Unlock { names: a }, Call::Unlock { names: b }))
+                if a != b =>
+            {
+                tr!(
+                    lang,
+                    "The lock changes from run to run. Do not choose it by the order of a set, by chance or by the clock.",
+                    "El bloqueo cambia en cada ejecución. No lo elijas según el orden de un conjunto, el azar o el reloj."
+                )
+            }
+            Some((a, b)) if a.is_like(b) => tr!(
+                lang,
+                "A number changes from run to run. Take tokens and versions from the shop's replies, not from the clock or by chance.",
+                "Un número cambia en cada ejecución. Toma los tokens y las versiones de las respuestas de la tienda, no del reloj ni del azar."
+            ),
+            _ => tr!(
+                lang,
+                "Only the shop's replies may choose the next call: not chance, the clock, a file or the order of a set.",
+                "Solo las respuestas de la tienda deben elegir la llamada: no el azar, el reloj, un archivo ni el orden de un conjunto."
+            ),
+        };
+        let mut narrator = Narrator::new(world, lang, &[]);
+        let [before, now] = [before, now].map(|next| match next {
+            Next::Call(call) => narrator.call(call),
+            Next::End | Next::Sleep => tr!(lang, "no further call", "ninguna llamada más"),
+        });
+        tr!(
+            lang,
+            "acts differently in the same order.\nOne run: `{before}`. Another run: `{now}`.\n{cause}",
+            "actúa distinto en el mismo orden.\nUna ejecución: `{before}`. Otra: `{now}`.\n{cause}"
+        )
+    }
+
+    fn bad_call(&self, reason: &BadCall) -> String {
+        let lang = self.lang;
+        match reason {
+            BadCall::Route => tr!(
+                lang,
+                "there is no such call.\nThe calls are {ROUTES}",
+                "esa llamada no existe.\nLas llamadas son {ROUTES}"
+            ),
+            BadCall::Body => tr!(
+                lang,
+                "the body must be a form or a JSON object of at most {BODY_BYTES_MAX} bytes",
+                "el cuerpo debe ser un formulario o un objeto JSON de {BODY_BYTES_MAX} bytes como máximo"
+            ),
+            BadCall::Missing(name) => tr!(lang, "`{name}` is missing", "falta `{name}`"),
+            BadCall::Invalid(name, value) => {
+                let value = value.escape_debug().to_string();
+                tr!(lang, "`{name}` cannot be \"{value:.80}\"", "`{name}` no puede ser \"{value:.80}\"")
+            }
+            BadCall::Unexpected(name) => {
+                let name = name.escape_debug().to_string();
+                tr!(
+                    lang,
+                    "`{name:.80}` is unknown here, or given twice",
+                    "`{name:.80}` no existe aquí, o aparece dos veces"
+                )
+            }
+        }
+    }
+}

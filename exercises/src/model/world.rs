@@ -1,0 +1,67 @@
+//! The states of the shop in which the two copies start. The judge tries the orders in each world of an exercise.
+//!
+//! The first world is that of the task. In it, many wrong programs are right by accident: with one seat, writing 0 is as
+//! good as subtracting 1. Each further world removes one such accident.
+
+use super::{Goal, Who};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct World {
+    pub(crate) goal: Goal,
+    pub(crate) copies: Copies,
+    /// The free seats of each event.
+    pub(crate) seats: &'static [i32],
+    /// Whether earlier sales have raised the versions and the tokens, so that one cannot stand in for the other.
+    pub(super) has_history: bool,
+}
+
+/// For which purchases the two copies run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Copies {
+    /// One of Ana and one of Ben.
+    TwoBuyers,
+    /// Both for the same purchase of Ana.
+    DoubleClick,
+    /// Two different purchases of Ana.
+    TwoPurchases,
+}
+
+impl World {
+    /// Returns the worlds of a goal. Small ones come first, because their failures are the easiest to read.
+    pub(crate) fn all(goal: Goal) -> Vec<Self> {
+        let sale = |seats| Self { goal, copies: Copies::TwoBuyers, seats, has_history: false };
+        let late_sale = |seats| Self { has_history: true, ..sale(seats) };
+        match goal {
+            Goal::Seat => vec![sale(&[1]), sale(&[2]), sale(&[0]), late_sale(&[100])],
+            Goal::TwoEvents => vec![sale(&[1, 1]), sale(&[1, 2]), sale(&[2, 1]), late_sale(&[100, 50])],
+            Goal::SamePurchase => {
+                vec![Self { copies: Copies::DoubleClick, ..sale(&[1]) }, Self::two_purchases(goal)]
+            }
+            Goal::OwnPurchase => vec![sale(&[1]), Self::two_purchases(goal)],
+        }
+    }
+
+    pub(crate) fn two_purchases(goal: Goal) -> Self {
+        Self { goal, copies: Copies::TwoPurchases, seats: &[2], has_history: false }
+    }
+
+    /// Returns the buyer for whom a copy works: 0 is Ana, 1 is Ben.
+    pub(crate) fn buyer(self, who: Who) -> usize {
+        if self.copies == Copies::TwoBuyers { who } else { 0 }
+    }
+
+    /// Returns the purchase for which a copy works, as an index.
+    pub(crate) fn purchase(self, who: Who) -> usize {
+        if self.copies == Copies::DoubleClick { 0 } else { who }
+    }
+
+    /// Returns the version with which the stock of the event with this index starts.
+    pub(super) fn first_version(self, event: usize) -> u64 {
+        if self.has_history { [7, 19][event] } else { 1 }
+    }
+
+    /// Returns the number of tokens that were granted before the copies started.
+    pub(super) fn earlier_tokens(self) -> u64 {
+        if self.has_history { 30 } else { 0 }
+    }
+}

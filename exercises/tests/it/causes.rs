@@ -1,0 +1,62 @@
+//! A program whose calls depend on more than its replies does not pass, and the message names the cause.
+
+use crate::support::{Folder, Run};
+
+/// Whether the judge has a verdict depends on the moment at which the clock shows the next second. The cause does not.
+#[track_caller]
+fn blames_the_clock(run: &Run, word: &str) {
+    let said = format!("{}{}", run.out, run.err);
+    assert!([1, 3].contains(&run.status) && said.contains(word) && !said.contains("loop"), "{run:?}");
+}
+
+#[test]
+fn two_calls_at_once_are_named() {
+    let Some(folder) = Folder::with_python() else { return };
+    for (lang, cause) in [("en", "made two calls at once"), ("es", "hizo dos llamadas a la vez")] {
+        for attempt in ["reads_at_once same", "reads_at_once changing"] {
+            let run = folder.run(&format!("7 --lang {lang} -- python3 attempts.py {attempt}"));
+            assert!(!run.shows(3, cause).err.contains("clock"), "{run:?}");
+        }
+    }
+}
+
+#[test]
+fn a_key_that_changes_only_in_some_runs_is_named() {
+    // The first run gets no timeout, and the second repeats its key. Later runs act as if a second had passed.
+    let script = r#"
+        if mkdir first-$BUYER || mkdir second-$BUYER; then step=0; else step=1; fi
+        for try in 1 2 3; do curl -f "$SHOP_URL/charge" -d key=$PURCHASE-$((try * step)) && break; done
+        curl -X POST "$SHOP_URL/payment""#;
+    for (lang, cause) in [("en", "makes its key from the clock"), ("es", "crea su clave con el reloj")] {
+        let Some(folder) = Folder::with_curl() else { return };
+        folder.sh(&format!("6 --lang {lang}"), script).shows(3, cause);
+    }
+}
+
+#[test]
+fn a_key_or_a_lock_from_the_clock_does_not_pass() {
+    let Some(folder) = Folder::with_python() else { return };
+    for (number, attempt) in [
+        (6, "charges clock 9"),
+        (5, "looks_and_charges_by_the_clock"),
+        (6, "charges start 9"),
+        (1, "locked clock sell"),
+    ] {
+        blames_the_clock(&folder.run(&format!("{number} -- python3 attempts.py {attempt}")), "clock");
+    }
+    blames_the_clock(&folder.run("6 --lang es -- python3 attempts.py charges clock 9"), "reloj");
+}
+
+#[test]
+fn a_key_from_the_clock_that_cannot_matter_passes() {
+    let Some(folder) = Folder::with_python() else { return };
+    folder.run("5 -- python3 attempts.py locked gala looks_and_charges_by_the_clock").shows(0, "solved");
+}
+
+#[test]
+fn a_token_from_the_clock_is_named() {
+    let Some(folder) = Folder::with_python() else { return };
+    folder
+        .run("3 -- python3 attempts.py sends_the_time_as_token")
+        .shows(3, "A number changes from run to run");
+}

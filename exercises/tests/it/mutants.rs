@@ -1,0 +1,101 @@
+//! The judge agrees with a plain model on generated right and wrong programs. `tests/mutants` has the generator and the
+//! model.
+//!
+//! Exempt are programs that loop without a call: the judge can only wait for their timeout, which `bad_programs` tests.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use crate::support::{Folder, Run, python};
+
+const SEED: &str = "1";
+/// For each exercise and each kind of verdict, see `generate.py`. The variable `MUTANTS` sets another number; 1000 tries all.
+const CASES_MAX: &str = "5";
+/// The judge waits for the clock before each pass.
+const THREADS: usize = 4;
+
+fn agrees(number: usize) {
+    let Some(folder) = Folder::with_python() else { return };
+    folder.write("shop.py", include_str!("../mutants/shop.py"));
+    let solution = folder.run(&format!("{number} --solution")).out;
+    let count = std::env::var("MUTANTS").unwrap_or(CASES_MAX.into());
+    let mut generate = python();
+    generate.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutants/generate.py"));
+    let list =
+        Run::of(generate.args([&number.to_string(), SEED, &count, &solution]).current_dir(folder.path(".")));
+    let cases: Vec<_> = list.shows(0, "").out.lines().map(|line| line.split_once(' ').unwrap()).collect();
+
+    let pending =
+        Mutex::new(cases.iter().filter(|(_, kind)| *kind != "exempt: it has a loop without a call"));
+    let next = || pending.lock().unwrap().next();
+    let disagreements = Mutex::new(Vec::new());
+    std::thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| {
+                while let Some((file, kind)) = next() {
+                    let run = folder.run(&format!("{number} -- python3 {file}"));
+                    if !is_expected(kind, &run) {
+                        let source = folder.read(file);
+                        disagreements
+                            .lock()
+                            .unwrap()
+                            .push(format!("{kind}:\n{source}\n{}{}", run.out, run.err));
+                    }
+                }
+            });
+        }
+    });
+
+    let mut counts = BTreeMap::new();
+    cases.iter().for_each(|(_, kind)| *counts.entry(*kind).or_insert(0) += 1);
+    println!("exercise {number}: {counts:?}");
+    let disagreements = disagreements.into_inner().unwrap();
+    assert!(disagreements.is_empty(), "{} disagreements:\n{}", disagreements.len(), disagreements.join("\n"));
+    assert!(["right", "wrong", "subtle"].iter().all(|kind| counts.contains_key(kind)), "{counts:?}");
+}
+
+/// A program can have a wrong order and also one in which it crashes or does not end. Either may be found first.
+fn is_expected(kind: &str, run: &Run) -> bool {
+    let is_broken =
+        ["ended with status", "retries for ever", "cannot be \""].iter().any(|it| run.err.contains(it));
+    match kind {
+        "right" => run.status == 0,
+        "wrong" | "subtle" | "broken" => run.status == 1 || (run.status == 3 && is_broken),
+        _ => false,
+    }
+}
+
+#[test]
+fn mutants_of_the_race() {
+    agrees(1);
+}
+
+#[test]
+fn mutants_of_the_early_release() {
+    agrees(2);
+}
+
+#[test]
+fn mutants_of_the_paused_holder() {
+    agrees(3);
+}
+
+#[test]
+fn mutants_of_the_holder_who_writes_first() {
+    agrees(4);
+}
+
+#[test]
+fn mutants_of_the_double_click() {
+    agrees(5);
+}
+
+#[test]
+fn mutants_of_the_lost_reply() {
+    agrees(6);
+}
+
+#[test]
+fn mutants_of_the_two_locks() {
+    agrees(7);
+}

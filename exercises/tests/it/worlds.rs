@@ -1,0 +1,76 @@
+//! Programs that are right only in the world of their task do not pass. The programs are in `attempts.py`.
+
+use crate::support::Folder;
+
+/// Checks for each attempt the status and a part of the output.
+fn check(attempts: &[(usize, &str, i32, &str)]) {
+    let Some(folder) = Folder::with_python() else { return };
+    for &(number, attempt, status, text) in attempts {
+        folder.run(&format!("{number} -- python3 attempts.py {attempt}")).shows(status, text);
+    }
+}
+
+#[test]
+fn a_lost_update_shows_with_more_seats() {
+    let lost = "the stock ends at 1, and should be 0. The program must also work for 2 seats";
+    check(&[
+        (2, "writes_what_it_read_first", 1, lost),
+        (4, "retries_with_the_old_number", 1, lost),
+        (1, "locks_only_the_last_seats", 1, "must also work for 100 seats"),
+    ]);
+}
+
+#[test]
+fn numbers_that_are_equal_only_in_a_new_shop_are_not_interchangeable() {
+    check(&[
+        (3, "sends_the_token_as_version", 1, "must also work for 100 seats"),
+        (1, "trusts_the_first_version", 1, "1 ticket for 0 seats"),
+    ]);
+}
+
+#[test]
+fn each_purchase_needs_its_own_key() {
+    let free =
+        "Ana (purchase 2) was never charged. The program must also work for two purchases of one buyer";
+    check(&[
+        (5, "charges constant 1", 1, free),
+        (5, "charges buyer 1", 1, free),
+        (6, "charges buyer 9", 1, free),
+        (6, "charges constant 9", 1, "Both purchases have the same key"),
+    ]);
+}
+
+#[test]
+fn each_event_has_its_own_stock() {
+    check(&[
+        (7, "reads_one_event", 1, "must also work for stocks of 1 (rock) and 2 (jazz)"),
+        (7, "sorts_only_equal_stocks", 1, "a deadlock"),
+    ]);
+}
+
+#[test]
+fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
+    check(&[
+        (7, "gives_up 1", 1, "no ticket was sold"),
+        (7, "gives_up 3", 1, "(ends; the locks are released)"),
+        (3, "sends_the_token_once", 0, "one buyer can give up although a seat is free"),
+    ]);
+}
+
+#[test]
+fn the_verdict_says_what_was_tried_and_mentions_repeated_calls_only_if_there_are_any() {
+    let Some(folder) = Folder::with_python() else { return };
+    for (lang, cases, word) in [
+        ("en", "Cases: 1 seat; 2 seats; 0 seats; 100 seats.", "repeated"),
+        ("es", "Casos: 1 asiento; 2 asientos; 0 asientos; 100 asientos.", "repetida"),
+    ] {
+        let judge = |attempt| folder.run(&format!("1 --lang {lang} -- python3 attempts.py {attempt}"));
+        let straight = judge("locked gala sell").shows(0, "").out.replace('\n', " ");
+        assert!(
+            straight.contains(cases) && !straight.contains(word) && !straight.contains("Not"),
+            "{straight}"
+        );
+        assert!(!judge("sell").shows(1, "").out.contains(word));
+        judge("polls 5").shows(1, word);
+    }
+}
