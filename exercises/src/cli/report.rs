@@ -127,8 +127,8 @@ impl Report<'_> {
         {
             return Some(tr!(
                 self.lang,
-                "Both purchases have the same key. A constant, the buyer's name and the clock do not tell them apart.",
-                "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj no las distinguen."
+                "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for both.",
+                "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj pueden ser iguales en ambas."
             ));
         }
         calls().flat_map(Call::lock_names).any(|name| failure.random_names.contains(name)).then(|| {

@@ -131,7 +131,7 @@ impl Order {
         }
     }
 
-    /// Adds the end of a copy as a step of its own.
+    /// Adds the end of a copy as a separate step.
     pub(super) fn end_as_step(&mut self, who: Who) {
         self.end(who);
         self.copies[who].is_polling = false;

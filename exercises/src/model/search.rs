@@ -8,7 +8,7 @@
 //! ends. Otherwise the copy waits, as it would for a lock.
 //!
 //! A copy that ends with locks keeps them for a moment after its last call. Only a call that does not wait for a lock
-//! can notice this. So the end is a move of its own only in programs that have such a call.
+//! can notice this. So the end is a separate move only in programs that have such a call.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
