@@ -26,7 +26,7 @@ pub const LEASE: Duration = Duration::from_secs(15);
 const NAMES_MAX: usize = 256;
 
 /// What a controlled request shall do. The default releases it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Orders {
     /// The breakpoints at which the request waits.

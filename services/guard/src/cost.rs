@@ -5,6 +5,7 @@
 //! critical_sections_total{strategy="raft"}
 //! lock_grants_total{strategy="raft"}                                 without locks that were passed on
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
+//! refused_writes_total{strategy="raft"}                              by a fencing token, a version or a condition
 //! ```
 
 use std::sync::atomic::AtomicU64;
@@ -19,6 +20,7 @@ use service_kit::Metrics;
 pub(crate) struct Costs {
     sections: Family<OfStrategy, Counter>,
     grants: Family<OfStrategy, Counter>,
+    refused: Family<OfStrategy, Counter>,
     seconds: Family<OfPhase, Counter<f64, AtomicU64>>,
 }
 
@@ -42,6 +44,11 @@ impl Costs {
                 self.sections.clone(),
             );
             registry.register("lock_grants", "Locks that a lock service has granted", self.grants.clone());
+            registry.register(
+                "refused_writes",
+                "Writes of critical sections that the database has refused",
+                self.refused.clone(),
+            );
             let help = "Time that critical sections waited for their lock, held it and released it";
             registry.register("critical_section_seconds", help, self.seconds.clone());
         });
@@ -57,6 +64,11 @@ impl Costs {
     /// Counts a grant of a lock service.
     pub(crate) fn granted(&self, strategy: &'static str) {
         self.grants.get_or_create(&OfStrategy { strategy }).inc();
+    }
+
+    /// Counts a write if it was refused. An accepted one creates the series, so that a reader can tell 0 from "not counted".
+    pub(crate) fn write(&self, strategy: &'static str, was_refused: bool) {
+        self.refused.get_or_create(&OfStrategy { strategy }).inc_by(was_refused.into());
     }
 
     /// Counts a release that the lock service has confirmed.

@@ -81,6 +81,11 @@ impl Entry {
         Ok(())
     }
 
+    /// Must be called after the section's write. Counts it if the check of its [`WriteRule`] has refused it.
+    pub fn after_write(&self, was_refused: bool) {
+        self.costs.write(self.label, was_refused);
+    }
+
     /// Waits behind a step of the section, if the presenter runs this request step by step.
     pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
         self.breakpoint_with(context, step, None).await;

@@ -43,6 +43,7 @@ impl Checkout {
 
         // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
         let is_saved = self.store.insert_under(entry.rule, purchase).await?;
+        entry.after_write(!is_saved);
         let (step, sql) = (step_of_write(entry.rule, is_saved), fence::claim_statement(entry.rule));
         entry.breakpoint_with(context, step, Some(sql)).await;
         Ok(is_saved)

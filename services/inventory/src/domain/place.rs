@@ -56,6 +56,7 @@ impl Inventory {
             // 4. Write. Only the write can notice that the stock has changed since the read.
             let hold = request.hold(price, self.settings.hold_ttl);
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
+            entry.after_write(matches!(write, HoldWrite::Stale(_) | HoldWrite::Lost));
             entry.breakpoint_with(context, write.step(), Some(statement(entry.rule))).await;
             match write {
                 HoldWrite::Written => return Ok(Some(with_timings(hold, &entry, &cart, read_at))),

@@ -79,6 +79,23 @@ impl<'a> Race<'a> {
         faults["points"].as_array().unwrap().iter().map(|point| point["fired"].as_u64().unwrap()).sum()
     }
 
+    /// How many writes both instances have counted as refused.
+    async fn refused_writes(&self, strategy: &str) -> u64 {
+        let mut count = 0;
+        for instance in 0..2 {
+            let metrics = self.door.request_on(self.port(instance), Method::GET, "/metrics");
+            let metrics = metrics.send().await.unwrap().text().await.unwrap();
+            let is_wanted = |line: &&str| {
+                line.starts_with("refused_writes_total") && line.contains(&format!("=\"{strategy}\""))
+            };
+            count += metrics
+                .lines()
+                .find(is_wanted)
+                .map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap());
+        }
+        count
+    }
+
     async fn wait_for_a_read(&self, instance: usize, before: u64) {
         eventually(SOON, "a read", async || (self.reads(instance).await > before).then_some(())).await;
     }
@@ -97,6 +114,7 @@ async fn paused_holder(door: &Door, strategy: &str, effect: &str) -> Vec<i64> {
         for reply in [paused.await.unwrap(), successor.await.unwrap()] {
             assert!([200, 201, 409].contains(&reply.status), "{service}: {reply:?}");
         }
+        assert_eq!(race.refused_writes(strategy).await, u64::from(strategy == "raft"), "{service}");
         race.times().await
     }))
     .await
