@@ -21,14 +21,23 @@ use service_kit::extract::read_body;
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
 use ticketing_types::context::new_traceparent;
 use ticketing_types::header::{
-    CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY, PAYMENT_KEY, TRACEPARENT,
+    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY, PAYMENT_KEY,
+    TRACEPARENT,
 };
 
 use crate::domain::topology::{Health, InstanceView, ServiceView};
 
 /// Request headers that the services read. The others are for this connection or for the front door.
-const REQUEST_HEADERS: [&str; 7] =
-    ["content-type", IDEMPOTENCY_KEY, LOCK_STRATEGY, CHARGE_STRATEGY, PAYMENT_KEY, FAULT, TRACEPARENT];
+const REQUEST_HEADERS: [&str; 8] = [
+    "content-type",
+    IDEMPOTENCY_KEY,
+    LOCK_STRATEGY,
+    CHARGE_STRATEGY,
+    PAYMENT_KEY,
+    FAULT,
+    BREAKPOINTS,
+    TRACEPARENT,
+];
 /// Response headers that the services send to clients.
 const RESPONSE_HEADERS: [&str; 5] =
     ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED];

@@ -5,7 +5,7 @@
 //! ports. Health, metrics and `/openapi.json` are open, as in every service.
 
 use axum::http::{HeaderMap, Method};
-use ticketing_types::header::{CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
+use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 /// The callers of a route.
@@ -63,6 +63,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/faults", Anyone),
     (Method::PUT, "/v1/faults/{*point}", Presenter),
     (Method::DELETE, "/v1/faults/{*point}", Presenter),
+    (Method::PUT, "/v1/breakpoints/{name}", Presenter),
 ];
 
 /// Returns the allowed callers of a request to the route with this path.
@@ -75,12 +76,13 @@ pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller
     }
 }
 
-/// Whether the headers ask for a fault, or for a setting that can oversell or charge twice.
+/// Whether the headers ask for a fault, for breakpoints, or for a setting that can oversell or charge twice.
 fn weakens(headers: &HeaderMap) -> bool {
     let all = |name: &str, is_safe: fn(&str) -> bool| {
         headers.get_all(name).iter().all(|value| value.to_str().is_ok_and(is_safe))
     };
     headers.contains_key(FAULT)
+        || headers.contains_key(BREAKPOINTS)
         || !all(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::promises))
         || !all(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::promises))
         || !all(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
@@ -112,6 +114,7 @@ mod tests {
             (PAYMENT_KEY, "stable", Anyone),
             (PAYMENT_KEY, "fresh", Presenter),
             (FAULT, "inventory.after-hold=exit", Presenter),
+            (BREAKPOINTS, "inventory.ana", Presenter),
         ] {
             assert_eq!(caller_with(name, value), who, "{name}: {value}");
         }

@@ -1,6 +1,7 @@
 //! The routes of the front door: its own, and those that it passes on to the services.
 
 mod audit;
+mod breakpoints;
 mod docs;
 mod events;
 mod faults;
@@ -61,6 +62,7 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(stream::stream))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
+        .routes(routes!(breakpoints::order))
         .routes(routes!(presenter::sign_in))
         .routes(routes!(docs::openapi_of))
         .routes(routes!(docs::problem))

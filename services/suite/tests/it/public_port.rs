@@ -43,6 +43,7 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("boxoffice", "GET /v1/faults", Anyone),
     ("boxoffice", "PUT /v1/faults/{point}", Presenter),
     ("boxoffice", "DELETE /v1/faults/{point}", Presenter),
+    ("boxoffice", "PUT /v1/breakpoints/{name}", Presenter),
     ("boxoffice", "PUT /v1/lab", Presenter),
     ("boxoffice", "GET /v1/room", Anyone),
     ("boxoffice", "GET /v1/rounds", Anyone),

@@ -1,0 +1,56 @@
+//! Breakpoints for a purchase that the presenter sends: passes the orders on to all instances of one service.
+//!
+//! A scene does the same for the page. This route lets `loadtest compare` pause a lock holder without taking the page over.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Request, State};
+use futures::future::join_all;
+use service_kit::breakpoints::Orders;
+use service_kit::{ApiPath, Problem};
+use ticketing_types::stepping::Step;
+
+use crate::state::AppState;
+use crate::upstream;
+
+/// How long one instance may take. Much less than the lease of the orders.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Say where a purchase with the header `Breakpoints: <name>` waits.
+///
+/// Send the orders before the purchase. They are valid for 15 seconds; send them again to keep the purchase waiting.
+#[utoipa::path(
+    put, path = "/v1/breakpoints/{name}", tag = "faults", operation_id = "set_breakpoints",
+    params(("name" = String, Path, example = "inventory.ana", description = "A service, a dot, and a name of your choice")),
+    request_body(content = Orders, example = json!({"wait_at": ["read"], "pause": true})),
+    responses(
+        (status = 200, body = Option<Step>, description = "The step behind which the purchase waits, or null"),
+        (status = 403, description = "`faults-disabled`"),
+        (status = 404, description = "`not-found`: the name does not begin with a service"),
+    )
+)]
+pub(super) async fn order(
+    State(state): State<AppState>,
+    ApiPath(name): ApiPath<String>,
+    request: Request,
+) -> Result<Json<Option<Step>>, Problem> {
+    let service = name.split_once('.').and_then(|(service, _)| state.upstream(service)).ok_or_else(|| {
+        Problem::not_found("the name of breakpoints begins with a service and a dot, as in inventory.ana")
+    })?;
+    let request = upstream::copy(request).await?;
+    let calls = service.instances.iter().map(|instance| instance.send(&request, TIMEOUT));
+    let mut steps = Vec::new();
+    // An instance that is down gets no purchase.
+    for response in join_all(calls).await.into_iter().flatten() {
+        if !response.status().is_success() {
+            return Err(Problem::decode(response.status(), response.headers(), response.body()));
+        }
+        steps.push(serde_json::from_slice::<Option<Step>>(response.body()).ok().flatten());
+    }
+    if steps.is_empty() {
+        let detail = format!("no instance of {} has responded; repeat the request", service.name);
+        return Err(Problem::busy("instances-unavailable", Duration::from_secs(1)).detail(detail));
+    }
+    Ok(Json(steps.into_iter().flatten().next()))
+}
