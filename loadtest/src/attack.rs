@@ -14,6 +14,8 @@ use goose::prelude::*;
 use service_kit::input::without_password;
 use tokio::sync::Barrier;
 
+use crate::quiet::Quiet;
+
 /// The purchases of one attack. All its users share this.
 pub(crate) struct Purchases {
     shop: Shop,
@@ -94,6 +96,7 @@ pub(crate) async fn burst(
     config.increase_rate = Some("100000".to_owned());
     config.no_print_metrics = true;
     config.quiet = 1;
+    let _quiet = Quiet::begin()?;
     let metrics = run(config, scenario!("buyer").register_transaction(buy)).await?;
     ensure!(!goose::is_killswitch_triggered(), "interrupted");
     let requests: usize =

@@ -15,8 +15,8 @@ use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};
 
 const EXIT_HELP: &str = "\
-Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing) ·
-3 usage, environment, or cut short · 4 a threshold missed.
+Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing,
+or nothing was tested) · 3 usage, environment, or cut short · 4 a threshold missed.
 `none` and `process` promise nothing, so what they break does not count as a broken promise.
 `loadtest run` has the exit statuses of k6.";
 
@@ -32,7 +32,7 @@ pub struct Args {
 /// The measurements.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run four experiments with goose, each without and with its protection; or a k6 script with each strategy
+    /// Run five experiments with goose, without and with the locks; or a k6 script with each strategy
     #[command(after_help = COMPARE_HELP)]
     Compare(CompareArgs),
     /// Run a k6 script on goose, against any HTTP server
@@ -160,7 +160,8 @@ pub enum Measurement {
 
 const COMPARE_HELP: &str = "\
 Examples:
-  loadtest compare                                       four experiments, five rounds of each side
+  loadtest compare                                       five experiments, five rounds of each side
+  loadtest compare --quick                               only what the last table needs, in one round
   loadtest compare --strategies all                      every strategy whose server or database is there
   loadtest compare --strategies none --widen-ms 5        make the race easier to hit
   loadtest compare --experiments lost-reply              a lock does not prevent a second charge after a lost reply
@@ -172,12 +173,12 @@ Examples:
 #[derive(Debug, Clone, Parser)]
 pub struct CompareArgs {
     /// Run this k6 script instead of the experiments, by default in one round. It gets BASE_URL, STRATEGY and
-    /// PRESENTER_TOKEN in __ENV, and the events that it creates are audited
+    /// PRESENTER_TOKEN in __ENV, and the events that it creates or buys from are audited
     #[arg(
         long,
         env = "LOADTEST_COMPARE_SCRIPT",
         value_name = "FILE.js",
-        conflicts_with_all = ["experiments", "events", "capacity", "buyers", "seed", "retry_for", "no_storm", "max_p99_ms"]
+        conflicts_with_all = ["experiments", "events", "capacity", "buyers", "seed", "retry_for", "no_storm", "max_p99_ms", "quick"]
     )]
     pub script: Option<PathBuf>,
 
@@ -192,8 +193,13 @@ pub struct CompareArgs {
     )]
     pub env: Vec<String>,
 
-    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply; or `all`. With --strategies
-    /// or --no-storm, the default is last-tickets
+    /// Run only what the last table needs: one round; the last tickets with the strategies none, raft-unfenced and raft, with
+    /// the charge strategy unique, and without the retry storm
+    #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
+    pub quick: bool,
+
+    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder; or `all`. With
+    /// --strategies or --no-storm, the default is last-tickets
     #[arg(
         long,
         env = "LOADTEST_EXPERIMENTS",
@@ -208,7 +214,8 @@ pub struct CompareArgs {
     #[arg(
         long,
         env = "LOADTEST_STRATEGIES",
-        default_value = "none,process,raft,atomic,optimistic",
+        default_value = "none,process,raft-unfenced,raft,atomic,optimistic",
+        default_value_if("quick", "true", "none,raft-unfenced,raft"),
         value_parser = strategies
     )]
     pub strategies: std::vec::Vec<Strategy>, // the long path makes clap pass on the parser's own Vec
@@ -225,12 +232,13 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_BUYERS", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=5000))]
     pub buyers: u32,
 
-    /// Rounds of each side; the report has each and the medians (1 to 100)
+    /// Rounds of each side; the report has each and the medians. paused-holder has one (1 to 100)
     #[arg(
         long,
         env = "LOADTEST_ROUNDS",
         default_value_t = 5,
         default_value_if("script", ArgPredicate::IsPresent, "1"),
+        default_value_if("quick", "true", "1"),
         value_parser = clap::value_parser!(u32).range(1..=100)
     )]
     pub rounds: u32,
@@ -248,7 +256,7 @@ pub struct CompareArgs {
     pub shop: ShopArgs,
 
     /// How the money is protected: none, process, raft, raft-unfenced or unique. double-click and delivered-twice compare it
-    /// with none [default: raft; unique if nothing else in the run needs the lock cluster]
+    /// with none, and raft also with raft-unfenced [default: raft; unique if nothing else in the run needs the lock cluster]
     #[arg(long, env = "LOADTEST_CHARGE_STRATEGY")]
     pub charge_strategy: Option<ChargeStrategy>,
 
@@ -359,16 +367,24 @@ mod tests {
     }
 
     #[test]
-    fn the_default_compares_five_strategies() {
+    fn the_default_compares_six_strategies() {
         let Command::Compare(args) = Args::parse_from(["loadtest", "compare"]).command else {
             panic!("compare");
         };
         assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 5));
         let names: Vec<_> = args.strategies.iter().map(|s| s.name()).collect();
-        assert_eq!(names, ["none", "process", "raft", "atomic", "optimistic"]);
+        assert_eq!(names, ["none", "process", "raft-unfenced", "raft", "atomic", "optimistic"]);
         assert_eq!(args.widen_ms, 0);
         let all = Args::parse_from(["loadtest", "compare", "--strategies", "all"]).command;
         assert!(matches!(all, Command::Compare(args) if args.strategies == Strategy::ALL));
+    }
+
+    #[test]
+    fn a_quick_comparison_has_all_experiments_at_their_full_size() {
+        let args = CompareArgs::parse_from(["compare", "--quick"]);
+        assert_eq!((args.experiments.len(), args.strategies.len()), (5, 3));
+        assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 1));
+        assert_eq!(CompareArgs::parse_from(["compare", "--quick", "--rounds=3"]).rounds, 3);
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! The four experiments of `loadtest compare`.
+//! The five experiments of `loadtest compare`.
 //!
-//! An experiment has one plan, and *sides* that differ from it in one setting. So a difference between their results has
-//! one possible cause. The charge strategy switches the locks of checkout and billing together, but each experiment sends
-//! its duplicates to only one of the two.
+//! An experiment has one plan, and *sides* that differ from it in one setting. A lock has three sides, so that each step adds
+//! one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of its write (`raft`). The charge strategy
+//! switches the locks of checkout and billing together, but each experiment sends its duplicates to only one of the two.
 
+use buyers::judge::Race;
 use buyers::{Plan, RunId, StormPlan};
+use clap::ValueEnum as _;
 use serde::Serialize;
 use ticketing_types::billing::Card;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
@@ -26,6 +28,8 @@ pub enum Experiment {
     DeliveredTwice,
     /// The card processor charges each card, and its reply is lost
     LostReply,
+    /// A holder of inventory's lock is paused until another buyer has its lock and its seat
+    PausedHolder,
 }
 
 impl Experiment {
@@ -36,6 +40,7 @@ impl Experiment {
             Self::DoubleClick => "A double click",
             Self::DeliveredTwice => "A payment request that is delivered twice",
             Self::LostReply => "A lost reply",
+            Self::PausedHolder => "A paused lock holder",
         }
     }
 
@@ -46,20 +51,82 @@ impl Experiment {
             Self::DoubleClick => "checkout's lock",
             Self::DeliveredTwice => "billing's lock",
             Self::LostReply => "the payment key",
+            Self::PausedHolder => "the check of inventory's write",
+        }
+    }
+
+    /// Returns the name in `--experiments`.
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Returns the service whose protection is tested.
+    pub(crate) fn service(self) -> &'static str {
+        match self {
+            Self::LastTickets | Self::PausedHolder => "inventory",
+            Self::DoubleClick => "checkout",
+            Self::DeliveredTwice | Self::LostReply => "billing",
+        }
+    }
+
+    /// Whether the damage is oversold seats, and not double charges.
+    pub(crate) fn is_about_seats(self) -> bool {
+        self.service() == "inventory"
+    }
+
+    /// Returns the setting of the side that is expected to do damage.
+    pub(crate) fn unprotected(self) -> &'static str {
+        match self {
+            Self::LastTickets | Self::DoubleClick | Self::DeliveredTwice => Strategy::None.name(),
+            Self::LostReply => PaymentKey::Fresh.name(),
+            Self::PausedHolder => Strategy::RaftUnfenced.name(),
+        }
+    }
+
+    /// Returns what competes in a burst.
+    pub(crate) fn race(self) -> Race {
+        match self {
+            Self::LastTickets | Self::PausedHolder => Race::Buyers,
+            Self::DoubleClick => Race::Clicks,
+            Self::DeliveredTwice | Self::LostReply => Race::Repeats,
+        }
+    }
+
+    /// Returns the rounds of each side. The paused holder needs no luck.
+    pub(crate) fn rounds(self, args: &CompareArgs) -> u32 {
+        if self == Self::PausedHolder { 1 } else { args.rounds }
+    }
+
+    /// Says in a few words what happens.
+    pub(crate) fn scenario(self, args: &CompareArgs) -> String {
+        let plan = self.plan(args);
+        let buyers = plan.buyers;
+        match self {
+            Self::LastTickets => format!("{buyers} buyers want {} seats", plan.events * plan.capacity),
+            Self::DoubleClick => format!("{buyers} buyers click twice"),
+            Self::DeliveredTwice => format!("{buyers} payments sent twice, {} keys", plan.payment_key()),
+            Self::LostReply => format!("{buyers} replies lost"),
+            Self::PausedHolder => "a lock holder is paused".to_owned(),
         }
     }
 
     /// Returns the value of the setting that differs, and the plan, of each side.
     pub(crate) fn sides(self, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
         let plan = self.plan(args);
+        let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
         match self {
-            Self::LastTickets => {
-                let side = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
-                args.strategies.iter().map(side).collect()
+            Self::LastTickets => args.strategies.iter().map(with_strategy).collect(),
+            Self::PausedHolder => {
+                [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
             }
             Self::DoubleClick | Self::DeliveredTwice => {
-                let mut locks = vec![ChargeStrategy::None, plan.charge_strategy()];
-                locks.dedup();
+                let locks = match plan.charge_strategy() {
+                    ChargeStrategy::None => vec![ChargeStrategy::None],
+                    ChargeStrategy::Raft => {
+                        vec![ChargeStrategy::None, ChargeStrategy::RaftUnfenced, ChargeStrategy::Raft]
+                    }
+                    other => vec![ChargeStrategy::None, other],
+                };
                 let side = |lock: ChargeStrategy| {
                     (lock.name(), Plan { charge_strategy: Some(lock), ..plan.clone() })
                 };
@@ -79,11 +146,13 @@ impl Experiment {
         let money = format!("charge strategy {}", plan.charge_strategy());
         let keys = format!("{} payment keys", plan.payment_key());
         let settings = match self {
-            Self::LastTickets => [money, keys],
+            Self::LastTickets | Self::PausedHolder => [money, keys],
             Self::DoubleClick | Self::DeliveredTwice => [seats, keys],
             Self::LostReply => [seats, money],
         };
-        format!("{} buyers, {} seats, {}", plan.buyers, plan.events * plan.capacity, settings.join(", "))
+        let capacity = plan.events * plan.capacity;
+        let unit = if capacity == 1 { "seat" } else { "seats" };
+        format!("{} buyers, {capacity} {unit}, {}", plan.buyers, settings.join(", "))
     }
 
     fn plan(self, args: &CompareArgs) -> Plan {
@@ -101,10 +170,16 @@ impl Experiment {
         };
         match self {
             Self::LastTickets => Plan {
+                // The locks of the money take half of the time, and have their own experiments.
+                charge_strategy: if args.quick {
+                    args.charge_strategy.or(Some(ChargeStrategy::Unique))
+                } else {
+                    plan.charge_strategy
+                },
                 events: args.events,
                 capacity: args.capacity,
                 buyers: args.buyers,
-                storm: (!args.no_storm).then(StormPlan::default),
+                storm: (!args.no_storm && !args.quick).then(StormPlan::default),
                 fault: args.widening(),
                 ..plan
             },
@@ -116,6 +191,7 @@ impl Experiment {
                 ..plan
             },
             Self::LostReply => Plan { card: Card::CardLostReply, ..plan },
+            Self::PausedHolder => Plan { buyers: 2, capacity: 1, ..plan },
         }
     }
 }
@@ -129,7 +205,7 @@ mod tests {
     #[test]
     fn the_sides_of_an_experiment_differ_in_one_setting() {
         let args = CompareArgs::parse_from(["compare"]);
-        assert_eq!(args.experiments.len(), 4);
+        assert_eq!(args.experiments.len(), 5);
         for experiment in &args.experiments {
             let sides = experiment.sides(&args);
             assert!(sides.len() >= 2);
@@ -142,6 +218,15 @@ mod tests {
                 ];
                 assert_eq!(differs.map(u8::from).iter().sum::<u8>(), 1, "{experiment:?}, {name}");
             }
+        }
+    }
+
+    #[test]
+    fn each_lock_is_also_compared_without_its_check() {
+        let args = CompareArgs::parse_from(["compare"]);
+        for experiment in [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice] {
+            let settings: Vec<_> = experiment.sides(&args).into_iter().map(|(setting, _)| setting).collect();
+            assert!(["none", "raft-unfenced", "raft"].iter().all(|it| settings.contains(it)), "{settings:?}");
         }
     }
 }

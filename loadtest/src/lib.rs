@@ -6,19 +6,20 @@
 //! |---|---|
 //! | [`cli`] | the flags; `parse` reads their values |
 //! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
-//! | [`experiment`] | the four experiments, and the one setting that each changes |
+//! | [`experiment`] | the five experiments, and the one setting that each changes |
 //! | [`run`] | a k6 script; the crate `goose-k6` runs it, and [`compare`] can audit it |
 //! | [`sale`] | a steady arrival of buyers, with a TOML `script` and each `threshold` |
-//! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
+//! | `attack` | lets [goose](https://book.goose.rs) send the buyers; `quiet` discards its lines |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`target`] | the shop that is measured |
-//! | [`report`] | the table, `report.json` and `report.html` |
+//! | [`report`] | the tables, `report.json` and `report.html` |
 
 mod attack;
 pub mod cli;
 pub mod compare;
 pub mod experiment;
 mod parse;
+mod quiet;
 pub mod report;
 pub mod run;
 pub mod sale;

@@ -1,14 +1,14 @@
 //! `loadtest run`: runs a k6 script, and ends as k6 does.
 
-use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use goose_k6::{Exit, RunArgs};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
+
+use crate::quiet::Quiet;
 
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
 /// process.
@@ -21,13 +21,12 @@ pub fn run(args: RunArgs) -> anyhow::Result<u8> {
         flag::register_conditional_shutdown(signal, Exit::Interrupted as i32, Arc::clone(&interrupted))?;
         flag::register(signal, Arc::clone(&interrupted))?;
     }
-    // goose always prints a line, and a program may read the JSON that `handleSummary` writes to the standard output.
-    let mut stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    rustix::stdio::dup2_stdout(File::options().write(true).open("/dev/null")?)?;
-
+    // A program may read the JSON that `handleSummary` writes to the standard output.
+    let quiet = Quiet::begin()?;
     let outcome = goose_k6::run(args, None, &interrupted);
+    drop(quiet);
     // Ignore a closed pipe.
-    let _ = stdout.write_all(outcome.summary.as_bytes());
+    let _ = io::stdout().write_all(outcome.summary.as_bytes()).and_then(|()| io::stdout().flush());
     let Some(failure) = outcome.failure else { return Ok(0) };
     eprintln!("loadtest: {}", failure.message);
     Ok(failure.exit as u8)

@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use buyers::{Plan, Progress, RunId, judge, round};
+use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use service_kit::input::without_password;
 
 use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
+use crate::quiet::Quiet;
 use crate::script::Script;
 use crate::target::Target;
 use crate::threshold::Threshold;
@@ -33,8 +35,13 @@ struct Sale {
 }
 
 impl Sale {
+    #[allow(clippy::print_stderr)]
     async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
-        let order = self.plan.burst_order(self.next_buyer.fetch_add(1, Ordering::Relaxed));
+        let buyer = self.next_buyer.fetch_add(1, Ordering::Relaxed);
+        if buyer == 0 {
+            eprintln!("the sale has begun; Ctrl-C ends it early");
+        }
+        let order = self.plan.burst_order(buyer);
         self.purchases.send(user, &order, 0).await.map(drop)
     }
 }
@@ -80,7 +87,7 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let buy = Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&shared).buy(user))));
     let mut metrics = GooseMetrics::default();
     let send_buyers = async || {
-        metrics = attack::run(config, buyer(buy)).await?;
+        metrics = run_and_print_metrics(config, buyer(buy)).await?;
         let burst = sale.purchases.finish();
         ensure!(!burst.records.is_empty(), "no buyer has got an answer");
         Ok(burst)
@@ -104,6 +111,26 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let status = judge::exit_status(&strategies, !missed.is_empty());
     ensure!(status != 0 || !is_cut_short, "the sale was stopped before its end");
     Ok(status)
+}
+
+/// Runs goose, and prints its metrics at the end. It prints them itself only if an option asks for them earlier.
+#[allow(clippy::print_stdout)]
+async fn run_and_print_metrics(
+    config: GooseConfiguration,
+    scenario: Scenario,
+) -> anyhow::Result<GooseMetrics> {
+    if config.running_metrics.is_some() || config.no_autostart {
+        let _quiet = Quiet::except(|line| !line.contains("users launched"))?;
+        return attack::run(config, scenario).await;
+    }
+    let is_wanted = !config.no_metrics && !config.no_print_metrics;
+    let quiet = Quiet::begin()?;
+    let metrics = attack::run(config, scenario).await?;
+    drop(quiet);
+    if is_wanted {
+        print!("{metrics}");
+    }
+    Ok(metrics)
 }
 
 /// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end "canceling", too.

@@ -1,13 +1,19 @@
-//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created.
+//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created or bought from.
 //!
-//! Each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not from the script.
+//! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
+//! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found.
+
+mod answers;
+mod events;
+mod traffic;
+mod verdict;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use buyers::judge::Promises;
 use buyers::{Plan, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge};
 use clap::Parser as _;
 use goose_k6::{Exit, Outcome, RunArgs};
@@ -15,13 +21,13 @@ use serde::Serialize;
 use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
 
-use super::traffic::{Seen, Traffic};
+use self::events::EVENTS_MAX;
+use self::traffic::Traffic;
+use self::verdict::Added;
 use crate::cli::CompareArgs;
+use crate::quiet::Quiet;
 use crate::report;
 use crate::target::Target;
-
-/// How long the audit waits for purchases that continue in the background.
-const AUDIT_WAIT: Duration = Duration::from_secs(60);
 
 /// One run of the script: a row of the table, and an element of `script.json`.
 #[derive(Serialize)]
@@ -29,6 +35,10 @@ struct Run {
     strategy: Strategy,
     verdict: StrategyVerdict,
     audits: Vec<AuditReport>,
+    /// The audits of the events that existed before the run.
+    audits_before: Vec<AuditReport>,
+    /// `None` if no event was audited, or if an audit could not count.
+    added: Option<Added>,
     /// Whether the script has passed its own thresholds.
     script_passed: bool,
     notes: Vec<String>,
@@ -87,79 +97,88 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
                 strategy,
                 verdict,
                 audits: Vec::new(),
+                audits_before: Vec::new(),
+                added: None,
                 script_passed: false,
                 notes: vec![detail],
             });
         }
         probed => probed?,
     }
-    let (outcome, seen) = play(args, script, &target.shop, &plan).await?;
-    let events = Vec::from_iter(seen.new_events);
-    let (audits, is_at_rest) = target.shop.audit_at_rest(&events, AUDIT_WAIT).await;
-    let audits = audits.unwrap_or_default();
+    let (outcome, traffic) = play(args, script, &target.shop, &plan).await?;
+    let (events, is_complete) = traffic.events.audit().await;
+    let (seen, added) = (traffic.seen(), Added::to(&events));
 
     let doubts = [
-        (!is_at_rest, "the audit is incomplete, or purchases have not ended".to_owned()),
-        (seen.served == 0, "no purchase got a ticket or a refusal".to_owned()),
-        (seen.unanswered > 0, format!("{} purchases got no answer", seen.unanswered)),
+        (
+            !is_complete,
+            format!(
+                "an audit is missing, purchases have not ended, or there are more than {EVENTS_MAX} events"
+            ),
+        ),
+        (
+            seen.elsewhere > 0,
+            format!(
+                "{} purchases went to another address than BASE_URL, and are not audited",
+                seen.elsewhere
+            ),
+        ),
         (
             outcome.broken_iterations > 0,
             format!("{} iterations did not reach their end", outcome.broken_iterations),
         ),
     ];
-    let mut notes: Vec<_> =
-        doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)).collect();
-    let promises_money = plan.charge_strategy().promises() && !seen.risks_money;
-    let verdict = verdict(&audits, strategy.promises(), promises_money, !notes.is_empty());
+    let mut notes = seen.answers.doubts(added.sold);
+    notes.extend(doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)));
+    let money = plan.charge_strategy().promises() && !seen.risks_money;
+    let promises = Promises { seats: strategy.promises(), purchases: money, charges: money };
+    let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
+    notes.extend(notes_on_events);
+    if added.sold > 0 && !seen.answers.have_overlapped {
+        notes.push(
+            "no two purchases have overlapped, so this script needs no lock: give it more VUs".to_owned(),
+        );
+    }
     let script_passed = outcome.failure.is_none();
     notes.extend(outcome.failure.map(|failure| failure.message));
-    Ok(Run { strategy, verdict, audits, script_passed, notes })
+    let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
+    Ok(Run {
+        strategy,
+        verdict,
+        audits: events.iter().map(|event| event.after.clone()).collect(),
+        audits_before: events.iter().filter_map(|event| event.audit_before().cloned()).collect(),
+        added: is_counted.then_some(added),
+        script_passed,
+        notes,
+    })
 }
 
-/// Runs the script. Fails unless it has run to its end, and has left something to audit.
+/// Runs the script. Fails unless it has run to its end.
 async fn play(
     args: &CompareArgs,
     script: &Path,
     shop: &Shop,
     plan: &Plan,
-) -> anyhow::Result<(Outcome, Seen)> {
+) -> anyhow::Result<(Outcome, Arc<Traffic>)> {
     // The variables of `loadtest run`, such as its limits, apply here too.
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
     let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
     let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
     run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();
 
-    let traffic = Arc::new(Traffic::new(shop.base(), plan)?);
+    let traffic = Arc::new(Traffic::new(shop, plan)?);
     let (hook, (done, outcome)) = (Arc::clone(&traffic), tokio::sync::oneshot::channel());
+    let _quiet = Quiet::begin()?;
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
     std::thread::spawn(move || done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));
     let outcome = outcome.await?;
-    let seen = std::mem::take(&mut *traffic.seen());
     if let Some(failure) = &outcome.failure {
         ensure!(matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed), "{}", failure.message);
     }
-    if let Some(header) = &seen.conflict {
+    if let Some(header) = &traffic.seen().conflict {
         bail!("the script sends {header}: leave this header out");
     }
-    ensure!(
-        !seen.new_events.is_empty(),
-        "the script has created no event, so there is nothing to audit: let it POST an event with a new id to \
-         `${{__ENV.BASE_URL}}/v1/events`"
-    );
-    Ok((outcome, seen))
-}
-
-/// Judges the audits by what the settings promise about seats and about money.
-fn verdict(audits: &[AuditReport], seats: bool, money: bool, is_in_doubt: bool) -> StrategyVerdict {
-    let of_audit = |audit: &AuditReport| match audit.verdict {
-        _ if (seats && audit.oversold > 0) || (money && audit.double_charged > 0) => StrategyVerdict::Fail,
-        Verdict::Fail if seats && money => StrategyVerdict::Fail,
-        Verdict::Fail => StrategyVerdict::RaceReproduced,
-        Verdict::Pass if !is_in_doubt && seats && money => StrategyVerdict::Pass,
-        Verdict::Pass if !is_in_doubt => StrategyVerdict::RaceNotReproduced,
-        _ => StrategyVerdict::Unknown,
-    };
-    audits.iter().map(of_audit).max().unwrap_or(StrategyVerdict::Unknown)
+    Ok((outcome, traffic))
 }
 
 fn table(runs: &[Run]) -> String {
@@ -170,14 +189,12 @@ fn table(runs: &[Run]) -> String {
     let mut notes = String::new();
     for run in runs {
         let mut row = vec![run.verdict.name().to_owned(), run.strategy.to_string()];
-        if !run.audits.is_empty() {
-            let sum = |of: fn(&AuditReport) -> i64| run.audits.iter().map(of).sum::<i64>().to_string();
-            row.extend([
-                sum(|a| a.capacity),
-                sum(|a| a.sold),
-                sum(|a| a.oversold),
-                sum(|a| a.double_charged),
-            ]);
+        if run.verdict != StrategyVerdict::Skipped {
+            let seats = run.audits.iter().map(|audit| audit.capacity).sum();
+            let counts = run.added.map(|added| [seats, added.sold, added.oversold, added.double_charged]);
+            row.extend(
+                counts.map_or(["?"; 4].map(str::to_owned), |counts| counts.map(|count| count.to_string())),
+            );
             row.push(if run.script_passed { "passed" } else { "failed" }.to_owned());
         }
         table.add_row(row);

@@ -4,7 +4,9 @@
 
 use askama::Template;
 use buyers::{StrategyReport, StrategyVerdict};
+use ticketing_types::Strategy;
 
+use super::summary::Summary;
 use super::{Comparison, Sale, Timeline};
 
 /// Sales in the picture of a round. More would be too thin to see.
@@ -14,6 +16,8 @@ const SALES_SHOWN: usize = 40;
 #[template(path = "report.html")]
 struct Page<'a> {
     comparison: &'a Comparison,
+    summary: Summary,
+    /// The first one is the picture of the oversold seats.
     charts: [Chart; 3],
 }
 
@@ -38,6 +42,7 @@ pub(super) fn page(comparison: &Comparison) -> String {
     let sold = ran().filter_map(|strategy| {
         let round = strategy.rounds.iter().max_by_key(|round| round.oversold)?;
         let in_words = match round.oversold {
+            0 if strategy.verdict == StrategyVerdict::Unknown => "unknown".to_owned(),
             0 => format!("{} of {} seats", round.sold, round.capacity),
             over => format!("{} tickets for {} seats: {over} too many", round.sold, round.capacity),
         };
@@ -57,8 +62,8 @@ pub(super) fn page(comparison: &Comparison) -> String {
     let charts = [
         Chart {
             title: "The last tickets: how many were sold",
-            note: "The worst round of each strategy.",
-            legend: &["a seat each", "no seat left"],
+            note: "The worst round of each strategy. raft-unfenced is the lock alone, and raft the lock with its check.",
+            legend: &["tickets with a seat", "oversold: tickets without a seat"],
             bars: sold.collect(),
         },
         Chart {
@@ -74,11 +79,21 @@ pub(super) fn page(comparison: &Comparison) -> String {
             bars: latency.collect(),
         },
     ];
-    Page { comparison, charts }.to_string()
+    Page { comparison, summary: Summary::of(&comparison.experiments), charts }.to_string()
 }
 
 fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
     Bar { name: strategy.name.to_string(), parts, words }
+}
+
+/// Returns the style of a cell of the summary.
+fn style_of(cell: &str) -> &'static str {
+    match cell {
+        "0" => "good",
+        "–" => "",
+        _ if cell.ends_with("fail") || cell.starts_with(|c: char| c.is_ascii_digit()) => "bad",
+        _ => "open",
+    }
 }
 
 impl Chart {
@@ -102,6 +117,21 @@ impl Timeline {
     fn line(&self, sale: &Sale) -> (f64, f64) {
         let x = |ms: f64| (ms / self.shown_ms() * 980.0).round() + 8.0;
         (x(sale.read_ms), x(sale.written_ms))
+    }
+
+    /// Explains why lines overlap although no sale has used an old number.
+    fn why_overlaps_are_safe(&self) -> Option<&'static str> {
+        match self.strategy {
+            Strategy::Atomic => Some(
+                "The lines overlap because atomic takes no lock. That does no harm: its write does not use the number that \
+                 was read. The database compares and subtracts in one step.",
+            ),
+            Strategy::Optimistic => Some(
+                "optimistic takes no lock. Its writes with an old number were refused and repeated; each line is the attempt \
+                 that succeeded.",
+            ),
+            _ => None,
+        }
     }
 
     fn collisions(&self) -> usize {

@@ -1,6 +1,8 @@
-//! The result of `loadtest compare`: the table for the terminal, `report.json` with all numbers, and `report.html`.
+//! The result of `loadtest compare`: the details (`table`) and the main result (`summary`) for the terminal,
+//! `report.json` with all numbers, and `report.html`.
 
 mod html;
+mod summary;
 mod table;
 
 use std::collections::BTreeMap;
@@ -13,6 +15,7 @@ use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
 
+pub use summary::summary;
 pub use table::{experiment, table, wrap};
 
 use crate::experiment::Experiment;
@@ -39,6 +42,8 @@ pub struct Comparison {
 pub struct ExperimentReport {
     /// The experiment.
     pub name: Experiment,
+    /// What happens in it, in a few words.
+    pub scenario: String,
     /// The one thing that differs between its sides.
     pub differs: &'static str,
     /// The settings that its sides share.
@@ -49,14 +54,17 @@ pub struct ExperimentReport {
 
 impl ExperimentReport {
     fn description(&self) -> String {
-        let mut text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
-        if self.name == Experiment::LastTickets
-            && self.sides.iter().any(|side| side.result.name == Strategy::Raft)
-        {
-            text += " raft also compares the row's version, because a paused holder can write before its \
-                     successor does.";
+        let text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
+        let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
+        match self.name {
+            Experiment::LastTickets if has(Strategy::RaftUnfenced) && has(Strategy::Raft) => {
+                text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's version."
+            }
+            Experiment::LastTickets if has(Strategy::Raft) => {
+                text + " raft is the lock and a check of the fencing token and the row's version."
+            }
+            _ => text,
         }
-        text
     }
 }
 

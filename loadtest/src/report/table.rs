@@ -1,4 +1,4 @@
-//! The comparison as text that fits a terminal with 100 columns.
+//! The details of an experiment, as text for a terminal with 80 columns.
 
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
@@ -7,23 +7,27 @@ use textwrap::{Options, WordSplitter};
 use ticketing_types::Strategy;
 
 use super::ExperimentReport;
+use super::summary::refused;
 use crate::experiment::Experiment;
 
 /// The width of the terminal.
-const WIDTH: usize = 100;
+pub(super) const WIDTH: usize = 80;
 
 /// A column of counts: its head, and its number in a round.
 type Count = (&'static str, fn(&RoundReport) -> i64);
 
+/// The columns that come from the audit.
+const AUDITED: usize = 3;
+
 const COUNTS: [Count; 6] = [
     ("sold", |round| round.sold),
     ("oversold", |round| round.oversold),
-    ("charged twice", |round| {
+    ("charged\ntwice", |round| {
         round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged)
     }),
-    ("\"sold out\"", |round| round.sold_out),
+    ("\"sold\nout\"", |round| round.sold_out),
     ("503", |round| round.unavailable),
-    ("unserved", |round| round.unserved),
+    ("not\nserved", |round| round.unserved),
 ];
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
@@ -33,10 +37,12 @@ pub fn experiment(report: &ExperimentReport) -> String {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        Experiment::DoubleClick | Experiment::DeliveredTwice => counts("lock", &sides),
+        Experiment::DoubleClick | Experiment::DeliveredTwice | Experiment::PausedHolder => {
+            counts("lock", &sides)
+        }
         Experiment::LostReply => counts("payment key", &sides),
     };
-    format!("{}\n{}\n{results}", report.name.title(), wrap(&report.description(), 0))
+    format!("{}\n{}{results}", report.name.title(), wrap(&report.description(), 0))
 }
 
 /// Returns the counts of each strategy, the reasons of the verdicts, and the speeds.
@@ -46,31 +52,48 @@ pub fn table(strategies: &[StrategyReport]) -> String {
 }
 
 fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
-    let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head));
+    let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head)).map(two_lines);
     let (mut table, mut reasons) = (table_of_numbers(heads, 2), String::new());
     for (name, report) in sides {
         let mut row = vec![report.verdict.to_string(), name.to_string()];
         if report.verdict != StrategyVerdict::Skipped {
-            row.extend(COUNTS.map(|(_, of)| range(&report.rounds, of)));
+            let is_counted = report.rounds.iter().all(RoundReport::is_counted);
+            row.extend(COUNTS.iter().enumerate().map(|(at, (_, of))| {
+                if at < AUDITED && !is_counted { "?".to_owned() } else { range(report.rounds.iter().map(of)) }
+            }));
         }
         table.add_row(row);
-        reasons += &wrap(&format!("{name}: {}", report.reason), 2);
+        if report.verdict != StrategyVerdict::Pass || report.rounds.iter().any(|round| round.unserved > 0) {
+            reasons += &wrap(&format!("{name}: {}", report.reason), 2);
+        }
     }
-    format!("\n{}\n\n{reasons}", table.trim_fmt())
+    format!("{}\n{reasons}", table.trim_fmt())
 }
 
-fn range(rounds: &[RoundReport], of: fn(&RoundReport) -> i64) -> String {
-    let values = || rounds.iter().map(of);
-    match (values().min().unwrap_or(0), values().max().unwrap_or(0)) {
+/// Moves the head of a column to the second line, unless it has two.
+fn two_lines(head: &str) -> String {
+    if head.contains('\n') { head.to_owned() } else { format!("\n{head}") }
+}
+
+/// Returns the lowest and the highest value.
+pub(super) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
+    match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
         (min, max) if min == max => min.to_string(),
         (min, max) => format!("{min}–{max}"),
     }
 }
 
 fn speeds(strategies: &[StrategyReport]) -> String {
-    let grants = "inventory's lock: grants per sale";
-    let mut table =
-        table_of_numbers(["strategy", "buyers served/s", grants, "wait, ms", "hold, ms", "release, ms"], 1);
+    let heads = [
+        "inventory's\nstrategy",
+        "buyers\nserved/s",
+        "writes\nrefused",
+        "grants\nper sale",
+        "wait,\nms",
+        "hold,\nms",
+        "release,\nms",
+    ];
+    let mut table = table_of_numbers(heads, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
         let price = |of: fn(&LockPrice) -> f64| match report.medians.lock_price.as_ref().map(of) {
             Some(ms) if ms >= 100.0 => format!("{ms:.0}"),
@@ -83,6 +106,7 @@ fn speeds(strategies: &[StrategyReport]) -> String {
         table.add_row([
             report.name.name(),
             &format!("{:.0}", report.medians.purchases_per_s),
+            &refused(report, "inventory"),
             &grants,
             &price(|price| price.waiting),
             &price(|price| price.holding),
@@ -131,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn the_table_fits_100_columns_and_puts_the_verdict_first() {
+    fn the_table_fits_80_columns_and_puts_the_verdict_first() {
         let why = "this shop has no Redis server: start it with --redis-url redis://127.0.0.1:6379, or leave it out";
         let strategies =
             [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
         assert!(table.contains("\nrace not reproduced  raft-unfenced     0 "), "{table}");
-        assert!(table.contains(" 1234      12.3          0.8\n"), "{table}");
+        assert!(table.contains(" 1234   12.3       0.8\n"), "{table}");
         assert!(table.contains("\nskipped              raft\n"), "{table}");
         assert!(table.contains("\nraft: this shop has no Redis"), "{table}");
     }

@@ -1,15 +1,17 @@
 //! The experiments show their effect, and each figure means what it says.
 
 use crate::toy::{Defect, ToyShop};
-use crate::{loadtest, report};
+use crate::{command, has_row, loadtest, report};
 
 #[tokio::test]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let out = tempfile::tempdir().unwrap();
-    let words = "compare --experiments all --strategies none,raft --capacity 5 --buyers 30 --rounds 1 \
+    let words = "compare --experiments all --capacity 5 --buyers 30 --rounds 1 \
                  --no-storm --widen-ms 5 --lock-pass-on-ms 0";
-    let (status, text) = loadtest(words, out.path()).await;
-    assert_eq!(status, Some(0));
+    let output = command(words, out.path()).output().await.unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    assert!(text.lines().count() <= 100 && !text.contains("launched"), "{text}");
     let (report, page) =
         (report(out.path()), std::fs::read_to_string(out.path().join("report.html")).unwrap());
     let expected = [
@@ -26,7 +28,15 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
                 .iter()
                 .all(|shown| shown.contains(&format!("What differs: {differs}.")))
         );
-        let [open, guarded] = [0, 1].map(|side| &experiment["sides"][side]["rounds"][0]);
+        let round = |setting: &str| {
+            let mut sides = experiment["sides"].as_array().unwrap().iter();
+            &sides.find(|side| side["setting"] == setting).unwrap()["rounds"][0]
+        };
+        let [open, guarded] = if at < 3 { ["none", "raft"] } else { ["fresh", "stable"] }.map(round);
+        if at < 3 {
+            let alone = round("raft-unfenced");
+            assert_eq!((&alone[damage], &alone["verdict"]), (&0.into(), &"pass".into()), "{differs}");
+        }
         assert!(open[damage].as_i64().unwrap() > 0, "{differs}");
         assert_eq!(open["verdict"], "race reproduced", "{differs}");
         assert_eq!(guarded[damage], 0, "{differs}");
@@ -34,7 +44,22 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
         assert!(guarded["goose_requests"].as_u64().unwrap() >= 30);
         for service in ["inventory", "checkout", "billing"] {
             assert!(guarded["grants_per_sale"][service].as_f64().unwrap() >= 1.0, "{differs}, {service}");
+            assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
         }
+    }
+    let end = text.lines().skip(text.lines().count() - 10).collect::<Vec<_>>().join("\n");
+    for row in [
+        "experiment lock of lock alone check refused",
+        "a lock holder is paused inventory – 1 0 1",
+        "30 replies lost, fresh keys billing – – 30 0",
+        "30 replies lost, stable keys billing – – 0 0",
+    ] {
+        assert!(has_row(&end, row), "{row}: {text}");
+    }
+    for row in ["30 buyers want 5 seats", "30 buyers click twice", "30 payments sent twice, fresh keys"] {
+        let cells: Vec<_> =
+            end.lines().find(|line| line.contains(row)).unwrap().split_whitespace().rev().collect();
+        assert!(cells[..3] == ["0"; 3] && cells[3].parse::<u32>().unwrap() > 0, "{row}: {text}");
     }
 }
 

@@ -5,6 +5,7 @@
 #[allow(dead_code, reason = "the tests of `buyers` need more defects")]
 mod toy;
 
+mod causes;
 mod figures;
 mod k6;
 mod surroundings;
@@ -35,6 +36,7 @@ async fn run(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().await.unwrap();
     let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
     eprintln!("{command:?}\n{text}");
+    assert!(!text.contains("users launched"), "goose has printed its own lines");
     (status.code(), text)
 }
 
@@ -72,6 +74,9 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(report["strategies"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    let at = |text| page.find(text).unwrap();
+    assert!(at("with goose</h1>") < at("how many were sold") && at("how many were sold") < at("<table"));
+    assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));
 }
 
@@ -86,6 +91,16 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     assert!(metrics.contains("POST /v1/purchases"), "{metrics}");
     assert!(has_row(audit, "pass raft"), "{audit}");
     assert!(out.path().join("sale.html").exists());
+}
+
+#[tokio::test]
+async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    for (flag, expected) in [("", 1..=1), (" --no-print-metrics", 0..=0), (" --running-metrics 1", 2..=9)] {
+        let words = format!("sale --users 1 --run-time 1s --host {}{flag}", toy.base());
+        let (_, text) = loadtest(&words, out.path()).await;
+        assert!(expected.contains(&text.matches("PER REQUEST METRICS").count()), "{flag}");
+    }
 }
 
 #[tokio::test]

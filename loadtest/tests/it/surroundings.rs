@@ -14,14 +14,15 @@ const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 
 /// Sends a signal when goose has started, and returns the exit status when `loadtest` and its shop have ended.
 async fn status_after(signal: &str, words: &str) -> Option<i32> {
     let out = tempfile::tempdir().unwrap();
-    let script = "import { sleep } from 'k6'; export default () => sleep(600);";
+    let script =
+        "import { sleep } from 'k6'; export default () => { console.log('has begun'); sleep(600); };";
     std::fs::write(out.path().join("sleep.js"), script).unwrap();
     let mut command = command(words, out.path());
-    command.env("TMPDIR", out.path()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.env("TMPDIR", out.path()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
-    let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
-    while !output.next_line().await.unwrap().expect("goose starts").contains("users launched") {}
+    let has_started = |line: String| line.contains("has begun") || line.starts_with("round 1/");
+    while !has_started(log.next_line().await.unwrap().expect("goose starts")) {}
     let kill = format!("kill -s {signal} {}", process.id().unwrap());
     assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
     // The shop writes to the same pipe, so the pipe stays open while the shop runs.

@@ -1,17 +1,20 @@
 //! Judges a round. Pure: records and audits in, verdicts and sentences out.
 //!
-//! A round is judged by what its settings promise: see `promises`.
-//!
-//! Only buyers can check I9 (no answer that contention must not cause), and that every 201 is still true.
+//! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a round of an
+//! experiment, `race` also checks that the round has tested its protection.
 
+mod checks;
 mod promises;
+mod race;
 mod words;
 
 use std::collections::BTreeMap;
 
 use ticketing_types::Strategy;
-use ticketing_types::audit::{AuditReport, Invariant, Verdict};
+use ticketing_types::audit::{AuditReport, Invariant};
 
+pub use self::promises::{Promises, Subject};
+pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
 use crate::stats::{Percentiles, median};
 use crate::{
@@ -23,16 +26,27 @@ use crate::{
 pub const SEEN_201: &str = "seen_201";
 /// The check that each key has one answer.
 pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
-/// The promises that the audit checks.
-const AUDITED: [&str; 9] = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"];
+/// The check that the requests of an experiment have competed.
+pub const RACE: &str = "race";
 
 /// Judges one round.
 pub fn round(evidence: &Evidence) -> RoundReport {
+    report(evidence, Promises::of(evidence, true), checks::all(evidence))
+}
+
+/// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment pauses a holder,
+/// the lock alone (`raft-unfenced`) must be enough.
+pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
+    let mut checks = checks::all(evidence);
+    checks.insert(RACE.into(), race.check(evidence));
+    report(evidence, Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), checks)
+}
+
+fn report(evidence: &Evidence, promises: Promises, checks: BTreeMap<String, Invariant>) -> RoundReport {
     let Evidence { plan, burst, .. } = evidence;
     let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
     let storm = plan.storm.map(|_| storm_report(evidence));
-    let checks = checks(evidence);
-    let verdict = checks.iter().map(|(name, check)| promises::verdict(evidence, name, check)).max();
+    let verdict = checks.iter().map(|(name, check)| promises.verdict(name, check.verdict)).max();
     let seconds = burst.wall.as_secs_f64();
     let count = |is: fn(&Answer) -> bool| burst.records.iter().filter(|r| is(&r.answer)).count() as i64;
     let buyers = burst.served_after_ms();
@@ -65,6 +79,12 @@ pub fn round(evidence: &Evidence) -> RoundReport {
         ),
         lock_price: evidence.lock_price,
         grants_per_sale: evidence.lock_use.grants_per_sale(sum(|a| a.sold).unsigned_abs()),
+        refused_writes: evidence
+            .lock_use
+            .refused_writes
+            .iter()
+            .map(|(service, n)| (service.to_string(), *n))
+            .collect(),
         storm,
         lost_201: evidence.kept.lost.len() as i64,
         checks,
@@ -121,108 +141,6 @@ fn storm_report(evidence: &Evidence) -> StormReport {
         wrong_duplicates: storm::wrong_duplicates(&evidence.storm) as i64,
         outcomes: outcomes(&evidence.storm),
     }
-}
-
-fn checks(evidence: &Evidence) -> BTreeMap<String, Invariant> {
-    let mut checks: BTreeMap<String, Invariant> =
-        AUDITED.into_iter().map(|name| (name.to_owned(), audited(evidence, name))).collect();
-    if !evidence.at_rest {
-        let seconds = evidence.plan.rest_timeout.as_secs();
-        let not_yet = unknown(format!("purchases were pending or holds stood after {seconds} s"));
-        worsen(&mut checks, "I6", not_yet);
-    }
-    checks.insert("I9".into(), answers(evidence));
-    checks.insert(SEEN_201.into(), seen_201(evidence));
-    if evidence.plan.storm.is_some() || evidence.plan.clicks > 1 {
-        let (burst, storm) = (&evidence.burst.records, &evidence.storm);
-        let requests = burst.len() + storm.len();
-        let one_answer = match storm::wrong_duplicates(burst) + storm::wrong_duplicates(storm) {
-            0 => pass(format!(
-                "{requests} requests got one answer per key, a replay of it, or a request to wait"
-            )),
-            n => fail(format!("{n} of {requests} answers were a second answer under the same key")),
-        };
-        checks.insert(ONE_ANSWER_PER_KEY.into(), one_answer);
-    }
-    checks
-}
-
-/// Returns the worst verdict of all audits on one promise.
-fn audited(evidence: &Evidence, name: &str) -> Invariant {
-    let unread = |what: &str| unknown(format!("the audit of the {what} could not be read"));
-    let of = |audit: &AuditReport| audit.invariants.get(name).cloned().unwrap_or_else(|| unread("event"));
-    let mut all = match &evidence.audits {
-        Some(audits) => audits.iter().map(of).collect(),
-        None => vec![unread("burst")],
-    };
-    if evidence.plan.storm.is_some() {
-        let storm = evidence.storm_audit.as_ref().map_or_else(|| unread("storm"), of);
-        all.push(Invariant { detail: format!("retry storm: {}", storm.detail), ..storm });
-    }
-    // The first one of the worst.
-    all.into_iter().rev().max_by_key(|check| check.verdict).unwrap_or_else(|| unread("burst"))
-}
-
-/// I9: contention causes no 5xx other than 503 with `Retry-After`.
-fn answers(evidence: &Evidence) -> Invariant {
-    // A lost answer leaves nothing unknown if the buyer has learned the outcome from a retry.
-    let served = evidence.burst.served_after_ms();
-    let burst = evidence.burst.records.iter().filter(|r| !r.answer.is_silent() || served[&r.index].is_none());
-    // In the storm, buyers close connections on purpose.
-    let storm = evidence.storm.iter().filter(|r| !r.answer.is_silent());
-    let all: Vec<&Record> = burst.chain(storm).collect();
-    let total = all.len();
-    let count = |wrong: &dyn Fn(&Record) -> bool| {
-        let mut labels: BTreeMap<String, u64> = BTreeMap::new();
-        for record in all.iter().filter(|r| wrong(r)) {
-            *labels.entry(record.answer.label()).or_default() += 1;
-        }
-        let words: Vec<_> = labels.iter().map(|(label, n)| format!("{n} × {label}")).collect();
-        (labels.values().sum::<u64>(), words.join(", "))
-    };
-    let (wrong, which) = count(&|r| !r.answer.is_silent() && !r.answer.is_allowed());
-    if wrong > 0 {
-        return fail(format!("{wrong} of {total} answers must not be caused by contention: {which}"));
-    }
-    let (silent, which) = count(&|r| r.answer.is_silent());
-    if silent > 0 {
-        return unknown(format!("{silent} of {total} requests got no answer: {which}"));
-    }
-    pass(format!("all {total} answers were a sale, a refusal, or 503 with Retry-After"))
-}
-
-fn seen_201(evidence: &Evidence) -> Invariant {
-    let kept = &evidence.kept;
-    if let Some(example) = kept.lost.first() {
-        fail(format!(
-            "{} of {} completed purchases are missing or have changed: {example}",
-            kept.lost.len(),
-            kept.seen
-        ))
-    } else if kept.unreadable > 0 {
-        unknown(format!("{} of {} completed purchases could not be read", kept.unreadable, kept.seen))
-    } else {
-        pass(format!("all {} completed purchases still have their tickets", kept.seen))
-    }
-}
-
-fn worsen(checks: &mut BTreeMap<String, Invariant>, name: &str, other: Invariant) {
-    let check = checks.entry(name.to_owned()).or_insert_with(|| other.clone());
-    if other.verdict > check.verdict {
-        *check = other;
-    }
-}
-
-fn pass(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Pass, detail }
-}
-
-fn unknown(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Unknown, detail }
-}
-
-fn fail(detail: String) -> Invariant {
-    Invariant { verdict: Verdict::Fail, detail }
 }
 
 fn medians(rounds: &[RoundReport]) -> Medians {

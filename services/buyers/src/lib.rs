@@ -17,7 +17,8 @@
 //!
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
-//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step.
+//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step. [`paused`] is a
+//! round of two buyers in a fixed order.
 
 pub mod answer;
 pub mod burst;
@@ -25,6 +26,7 @@ pub mod evidence;
 pub mod judge;
 mod lock_price;
 pub mod order;
+pub mod paused;
 pub mod plan;
 pub mod progress;
 pub mod report;

@@ -3,10 +3,10 @@
 //! Each instance counts this for each strategy (`GET /metrics`). Two readings, before and after a measurement, give the
 //! figures of the sections between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use ticketing_types::Strategy;
+use ticketing_types::{ChargeStrategy, Strategy};
 use utoipa::ToSchema;
 
 use crate::Plan;
@@ -42,6 +42,10 @@ pub struct LockUse {
     pub price: Option<LockPrice>,
     /// Grants of a lock service, for each service that has counted them.
     pub grants: BTreeMap<&'static str, f64>,
+    /// Writes that the database has refused, for each service that has counted them.
+    pub refused_writes: BTreeMap<&'static str, u64>,
+    /// The services with an instance that has used `unique` in place of the lock, as one without a lock cluster does.
+    pub without_lock: BTreeSet<&'static str>,
     /// Whether an instance of billing has stopped or started. One that stops loses replies of the card processor.
     pub billing_restarted: bool,
 }
@@ -60,16 +64,34 @@ impl LockCounters {
 
     /// Returns what was counted for the strategies of the plan after an earlier reading.
     pub fn since(&self, earlier: &Self, plan: &Plan) -> LockUse {
-        let grants = Self::SERVICES.into_iter().filter_map(|service| {
-            let strategy =
-                if service == "inventory" { plan.strategy.name() } else { plan.charge_strategy().name() };
-            Some((service, self.increase(earlier, service, "lock_grants_total", &[strategy])?))
-        });
+        let of_services = |counter| {
+            Self::SERVICES.into_iter().filter_map(move |service| {
+                let strategy =
+                    if service == "inventory" { plan.strategy.name() } else { plan.charge_strategy().name() };
+                Some((service, self.increase(earlier, service, counter, &[strategy])?))
+            })
+        };
+        let has_no_lock =
+            |service: &&str| self.has_used_unique_instead(earlier, service, plan.charge_strategy());
         LockUse {
             price: self.price(earlier, plan.strategy),
-            grants: grants.collect(),
+            grants: of_services("lock_grants_total").collect(),
+            refused_writes: of_services("refused_writes_total")
+                .map(|(service, n)| (service, n as u64))
+                .collect(),
+            without_lock: Self::SERVICES.into_iter().filter(has_no_lock).collect(),
             billing_restarted: self.has_restarted(earlier, "billing"),
         }
+    }
+
+    fn has_used_unique_instead(&self, earlier: &Self, service: &str, wanted: ChargeStrategy) -> bool {
+        self.pairs(earlier, service).any(|(before, now)| {
+            let has_used = |strategy: ChargeStrategy| {
+                let sections = |metrics| sum(metrics, SECTIONS, &[strategy.name()]);
+                before.zip(now).is_some_and(|(before, now)| sections(now) > sections(before))
+            };
+            has_used(ChargeStrategy::Unique) && !has_used(wanted)
+        })
     }
 
     fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockPrice> {
@@ -143,6 +165,7 @@ mod tests {
                  critical_sections_total{{strategy=\"raft-early\"}} {sections}\n\
                  critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"waiting\"}} {tenth}\n\
                  critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"holding\"}} 0.5\n\
+                 refused_writes_total{{strategy=\"{strategy}\"}} {sections}\n\
                  lock_grants_total{{strategy=\"{strategy}\"}} {tenth}\n",
                 tenth = sections / 10
             );
@@ -158,6 +181,22 @@ mod tests {
         assert_eq!(used.price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
         assert_eq!(used.grants_per_sale(20)["inventory"], 0.1);
         assert_eq!(between(Strategy::Raft, 10, 10).price, None);
+    }
+
+    #[test]
+    fn refused_writes_are_unknown_unless_all_instances_have_counted_them() {
+        assert_eq!(between(Strategy::Raft, 10, 30).refused_writes["billing"], 20);
+        let plan = Plan::new(RunId::named("test"), Strategy::Raft);
+        let counted = Some("refused_writes_total{strategy=\"raft\"} 0".to_owned());
+        for (metrics, count) in [
+            ([counted.clone(), counted.clone()], Some(&0)),
+            ([counted, None], None),
+            ([Some(String::new()), Some(String::new())], None),
+        ] {
+            let instances = ["a", "b"].map(|url| ("billing", url.to_owned())).into_iter().zip(metrics);
+            let reading = LockCounters { instances: instances.collect() };
+            assert_eq!(reading.since(&reading, &plan).refused_writes.get("billing"), count);
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use ticketing_types::audit::Invariant;
+use ticketing_types::audit::{Invariant, Verdict};
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
@@ -112,17 +112,30 @@ pub struct RoundReport {
     /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have counted them.
     #[serde(default)]
     pub grants_per_sale: BTreeMap<String, f64>,
+    /// Writes of the burst that a fencing token, a version or a condition has refused, for `inventory`, `checkout` and
+    /// `billing`. A service is missing if its count could not be read.
+    #[serde(default)]
+    pub refused_writes: BTreeMap<String, u64>,
     /// The retry storm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storm: Option<StormReport>,
     /// Completed purchases that a buyer saw and that are missing or have changed.
     pub lost_201: i64,
-    /// Every promise with its verdict: I1 to I10, and those that only buyers can check.
+    /// Every promise with its verdict: those of the audit, and those that only buyers can check.
     pub checks: BTreeMap<String, Invariant>,
     /// The verdict.
     pub verdict: StrategyVerdict,
     /// The reason for the verdict.
     pub reason: String,
+}
+
+impl RoundReport {
+    /// Whether the audit has counted the tickets and the charges. If not, a count of 0 means nothing.
+    pub fn is_counted(&self) -> bool {
+        ["I2", "I4"]
+            .iter()
+            .all(|name| self.checks.get(*name).is_some_and(|check| check.verdict != Verdict::Unknown))
+    }
 }
 
 /// The result of the retry storm.

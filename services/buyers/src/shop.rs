@@ -1,20 +1,22 @@
 //! [`Shop`]: the client of the front door, for buyers and for the audit.
 
-use std::collections::BTreeMap;
+mod kept;
+
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
 use futures::future::join_all;
 use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 use serde::de::DeserializeOwned;
+use service_kit::breakpoints::Orders;
 use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
-use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
-use ticketing_types::inventory::{CreateEvent, EventName, EventView, Ticket};
-use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId, id::shorten_uuids};
+use ticketing_types::checkout::PurchaseView;
+use ticketing_types::inventory::{CreateEvent, EventName, EventView};
+use ticketing_types::stepping::Step;
+use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId};
 
-use crate::{Answer, Kept, LockCounters, Order, Plan, Record};
+use crate::{Answer, LockCounters, Order, Plan};
 
 /// Timeout of a request that is not a purchase.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -206,6 +208,18 @@ impl Shop {
         }
     }
 
+    /// Whether the shop says that it has no faults. It then ignores the fault of a purchase.
+    pub async fn ignores_faults(&self) -> bool {
+        let faults = self.get::<serde_json::Value>("reading the faults", "/v1/faults").await;
+        faults.is_ok_and(|faults| faults["enabled"] == false)
+    }
+
+    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it does.
+    pub(crate) async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
+        let url = format!("{}/v1/breakpoints/{name}", self.base);
+        self.call("setting a breakpoint", || self.authorize(self.http.put(&url)).json(orders)).await
+    }
+
     /// Reads the metrics of the instances that take locks, as far as they can be reached from here.
     pub async fn lock_counters(&self) -> LockCounters {
         let topology: serde_json::Value =
@@ -226,35 +240,6 @@ impl Shop {
     async fn metrics(&self, instance_url: &str) -> reqwest::Result<String> {
         let request = self.http.get(format!("{instance_url}/metrics")).timeout(METRICS_TIMEOUT);
         request.send().await?.error_for_status()?.text().await
-    }
-
-    /// Reads every completed purchase again. It must still be completed and have the same tickets.
-    pub async fn check_kept(&self, records: &[Record]) -> Kept {
-        let mut seen: BTreeMap<&PurchaseId, &[Ticket]> = BTreeMap::new();
-        for answer in records.iter().map(|r| &r.answer).filter(|a| a.is_completed()) {
-            if let Some(id) = &answer.purchase_id {
-                seen.insert(id, &answer.tickets);
-            }
-        }
-        let checks = seen.iter().map(|(&id, &tickets)| async move {
-            match self.purchase_view(id).await {
-                Ok(view) => Some(compare(id, tickets, &view)),
-                Err(ShopError::Refused { status: 404, .. }) => Some(Err(format!("{id} is unknown"))),
-                Err(_) => None,
-            }
-        });
-        // Collected first, because the compiler cannot infer the lifetimes of a stream of closures.
-        let checks: Vec<_> = checks.collect();
-        let verdicts: Vec<_> = futures::stream::iter(checks).buffer_unordered(16).collect().await;
-        let mut kept = Kept { seen: verdicts.len() as u64, ..Kept::default() };
-        for verdict in verdicts {
-            match verdict {
-                Some(Ok(())) => {}
-                Some(Err(why)) => kept.lost.push(shorten_uuids(&why)),
-                None => kept.unreadable += 1,
-            }
-        }
-        kept
     }
 
     async fn get<T: DeserializeOwned>(&self, what: &'static str, path: &str) -> Result<T, ShopError> {
@@ -303,18 +288,5 @@ impl Shop {
             answer.detail.or(answer.slug).unwrap_or_default()
         };
         Err(ShopError::Refused { what, status: status.as_u16(), detail })
-    }
-}
-
-fn compare(id: &PurchaseId, seen: &[Ticket], now: &PurchaseView) -> Result<(), String> {
-    if now.status != PurchaseStatus::Completed {
-        return Err(format!("{id} was completed and is {:?}", now.status));
-    }
-    match seen.iter().find(|ticket| !now.tickets.contains(ticket)) {
-        Some(ticket) => Err(format!("{id} has lost ticket {}", ticket.id)),
-        None if seen.len() != now.tickets.len() => {
-            Err(format!("{id} had {} tickets and has {}", seen.len(), now.tickets.len()))
-        }
-        None => Ok(()),
     }
 }

@@ -41,6 +41,12 @@ pub trait Hook: Send + Sync {
     fn before(&self, request: &mut Request);
     /// Is called with the status of the response, or with 0 if there was none.
     fn after(&self, request: &Request, status: u16);
+    /// Whether [`Hook::after_body`] needs the body of this request's response, also if the script discards it.
+    fn reads_body(&self, _request: &Request) -> bool {
+        false
+    }
+    /// Is called after [`Hook::after`] with the body as it has arrived, if [`Hook::reads_body`] says so.
+    fn after_body(&self, _request: &Request, _status: u16, _body: &[u8]) {}
 }
 
 fn is_expected(expected: &Expected, status: u16) -> bool {

@@ -81,6 +81,9 @@ impl Transfer {
             self.record(vu, size_of(request));
             if let Some(hook) = &vu.test.hook {
                 hook.after(request, self.reply.status);
+                if hook.reads_body(request) {
+                    hook.after_body(request, self.reply.status, &self.reply.body);
+                }
             }
             for cookie in self.reply.headers.get_all(header::SET_COOKIE) {
                 // A browser ignores an invalid cookie, too.
@@ -118,7 +121,8 @@ impl Transfer {
         let (users, (sender, receiver)) = (vu.test.users(), oneshot::channel());
         let job = Job {
             request: outgoing,
-            keeps_body: self.params.body_type != BodyType::None,
+            keeps_body: self.params.body_type != BodyType::None
+                || vu.test.hook.as_ref().is_some_and(|hook| hook.reads_body(&request)),
             is_blocking: self.params.is_blocking,
             not_before: vu.test.options().http.spacing.map(|spacing| users.take_turn(spacing)),
             name: users.name_in_report(self.params.name().unwrap_or(request.url.path())),

@@ -1,5 +1,6 @@
 //! k6 scripts: beside the real k6, with bad input, and with a real shop.
 
+mod audited;
 mod input;
 mod parity;
 mod shop;

@@ -73,7 +73,7 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
         (PLAIN, None, "THROW=1", 2, "4 iterations did not reach their end"),
         (PLAIN, None, "FIXED=atomic", 3, "lock-strategy: \"atomic\" instead of \"raft\""),
         (PLAIN, Some(Defect::HasNoSuchStrategy), "A=1", 3, "\nskipped "),
-        ("", None, "A=1", 3, "nothing to audit"),
+        ("", None, "A=1", 2, "the script has sent no purchase"),
         (PLAIN, None, "RULE=count==5", 4, "thresholds missed: iterations 'count==5'"),
     ] {
         let toy = ToyShop::start(defect).await;

@@ -4,34 +4,81 @@
 //! fails that the settings do not promise, the race is *reproduced*. If it does not fail, the race is *not reproduced*,
 //! which is never a *pass*.
 
-use ticketing_types::audit::{Invariant, Verdict};
+use ticketing_types::audit::Verdict;
 use ticketing_types::billing::Card;
-use ticketing_types::{Effect, PaymentKey};
+use ticketing_types::{ChargeStrategy, Effect, PaymentKey, Strategy};
 
-use super::ONE_ANSWER_PER_KEY;
+use super::{ONE_ANSWER_PER_KEY, RACE, SEEN_201};
 use crate::{Evidence, StrategyVerdict};
 
-/// Returns what the result of one check means for the round.
-pub(super) fn verdict(evidence: &Evidence, name: &str, check: &Invariant) -> StrategyVerdict {
-    match (check.verdict, is_promised(evidence, name)) {
-        (Verdict::Pass, true) => StrategyVerdict::Pass,
-        (Verdict::Pass, false) => StrategyVerdict::RaceNotReproduced,
-        (Verdict::Unknown, _) => StrategyVerdict::Unknown,
-        (Verdict::Fail, true) => StrategyVerdict::Fail,
-        // A 500 is a defect, not the race that the round shows.
-        (Verdict::Fail, false) if name == "I9" => StrategyVerdict::Unknown,
-        (Verdict::Fail, false) => StrategyVerdict::RaceReproduced,
+/// What the settings of a round promise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Promises {
+    /// No seat is sold twice.
+    pub seats: bool,
+    /// Each key has one purchase, and each purchase one payment.
+    pub purchases: bool,
+    /// Each payment charges the card once.
+    pub charges: bool,
+}
+
+/// What a check is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// The stock.
+    Seats,
+    /// The charges.
+    Money,
+    /// Anything else: damage to either can make it fail.
+    Both,
+}
+
+impl Subject {
+    /// Returns the subject of the check with this name.
+    pub fn of(check: &str) -> Self {
+        match check {
+            "I1" | "I2" | "I7" | "I8" | "I10" => Self::Seats,
+            "I3" | "I4" | "I5" => Self::Money,
+            _ => Self::Both,
+        }
     }
 }
 
-fn is_promised(evidence: &Evidence, check: &str) -> bool {
-    let plan = &evidence.plan;
-    let (seats, money) = (plan.strategy.promises(), evidence.charge_strategy().promises());
-    match check {
-        "I1" | "I2" | "I7" | "I8" | "I10" => seats,
-        "I3" | "I4" | "I5" => money && (plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence)),
-        ONE_ANSWER_PER_KEY => money,
-        _ => seats && money,
+impl Promises {
+    /// Returns the promises of a round. The lock without a check makes them only if no holder can be paused.
+    pub(super) fn of(evidence: &Evidence, may_pause: bool) -> Self {
+        let (seats, money) = (evidence.plan.strategy, evidence.charge_strategy());
+        let purchases = money.promises() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
+        Self {
+            seats: seats.promises() || (seats == Strategy::RaftUnfenced && !may_pause),
+            purchases,
+            charges: purchases
+                && (evidence.plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence)),
+        }
+    }
+
+    /// Returns what the result of one check means for the round.
+    pub fn verdict(self, check: &str, result: Verdict) -> StrategyVerdict {
+        match (result, self.includes(check)) {
+            (Verdict::Pass, true) => StrategyVerdict::Pass,
+            (Verdict::Pass, false) => StrategyVerdict::RaceNotReproduced,
+            (Verdict::Unknown, _) => StrategyVerdict::Unknown,
+            (Verdict::Fail, true) => StrategyVerdict::Fail,
+            // A 500 is a defect, not the race that the round shows.
+            (Verdict::Fail, false) if check == "I9" => StrategyVerdict::Unknown,
+            (Verdict::Fail, false) => StrategyVerdict::RaceReproduced,
+        }
+    }
+
+    fn includes(self, check: &str) -> bool {
+        match (check, Subject::of(check)) {
+            (RACE, _) => true,
+            (ONE_ANSWER_PER_KEY, _) => self.purchases,
+            ("I6" | "I9" | SEEN_201, _) => self.seats && self.purchases,
+            (_, Subject::Seats) => self.seats,
+            (_, Subject::Money) => self.charges,
+            (_, Subject::Both) => self.seats && self.charges,
+        }
     }
 }
 

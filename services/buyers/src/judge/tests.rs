@@ -1,8 +1,11 @@
+mod generated;
+
 use std::time::Duration;
 
-use ticketing_types::audit::PurchaseCounts;
+use ticketing_types::audit::{PurchaseCounts, Verdict};
 use ticketing_types::{ChargeStrategy, PaymentKey};
 
+use super::checks::{AUDITED, fail};
 use super::*;
 use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
 

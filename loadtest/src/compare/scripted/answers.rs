@@ -1,0 +1,109 @@
+//! Counts the answers to the purchases of a script, and finds those that leave the strategy untested.
+//!
+//! A ticket, "sold out", a declined card and a buyer's limit are part of a sale. A purchase that the shop turns away for
+//! another reason has not competed for a seat, so a clean audit says nothing about it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, Hash};
+
+use buyers::Answer;
+
+/// Purchases that are remembered until a retry is served. Further ones count as turned away.
+const BUSY_MAX: usize = 100_000;
+/// Kinds of answers that a note names, and the characters of the shop's reason for each.
+const KINDS_SHOWN: usize = 3;
+const REASON_LEN_MAX: usize = 200;
+
+/// Answers by their label.
+type Counts = BTreeMap<String, u64>;
+
+#[derive(Default)]
+pub(super) struct Answers {
+    sent: u64,
+    /// Purchases that have ended, with an answer or without one.
+    ended: u64,
+    answered: u64,
+    /// Purchases that got tickets, or that continue in the background.
+    accepted: u64,
+    /// Whether two purchases were in progress at the same time.
+    pub(super) have_overlapped: bool,
+    /// Refusals that are part of a sale.
+    refused: Counts,
+    turned_away: Counts,
+    /// The label of each purchase that found the shop busy, by a hash of its request.
+    busy: HashMap<u64, String>,
+    /// The shop's first reason for each label.
+    reasons: BTreeMap<String, String>,
+}
+
+impl Answers {
+    pub(super) fn send(&mut self) {
+        self.have_overlapped |= self.sent > self.ended;
+        self.sent += 1;
+    }
+
+    /// Counts an answer. `purchase` is the same for a request and its retries.
+    pub(super) fn receive(&mut self, purchase: impl Hash, answer: &Answer) {
+        self.ended += 1;
+        let Some(status) = answer.status else { return };
+        self.answered += 1;
+        let (purchase, label) = (self.busy.hasher().hash_one(purchase), answer.label());
+        if let Some(reason) = &answer.detail {
+            // The reason may quote the script, and goes to a terminal.
+            let printable = || reason.chars().filter(|c| !c.is_control()).take(REASON_LEN_MAX).collect();
+            self.reasons.entry(label.clone()).or_insert_with(printable);
+        }
+        match (status, answer.slug.as_deref()) {
+            (201 | 202, _) => {
+                self.busy.remove(&purchase);
+                self.accepted += 1;
+            }
+            (402 | 409, _) | (422, Some("limit-reached")) => {
+                self.busy.remove(&purchase);
+                *self.refused.entry(label).or_default() += 1;
+            }
+            (429 | 503, _) if self.busy.len() < BUSY_MAX => _ = self.busy.insert(purchase, label),
+            _ => *self.turned_away.entry(label).or_default() += 1,
+        }
+    }
+
+    /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the audits have counted.
+    pub(super) fn doubts(&self, sold: i64) -> Vec<String> {
+        let (sent, mut doubts) = (self.sent, Vec::new());
+        let mut turned_away = self.turned_away.clone();
+        self.busy.values().for_each(|label| *turned_away.entry(label.clone()).or_default() += 1);
+        if !turned_away.is_empty() {
+            let count: u64 = turned_away.values().sum();
+            doubts.push(format!(
+                "{count} of {sent} purchases were turned away: {}",
+                self.describe(&turned_away)
+            ));
+        }
+        if sent > self.answered {
+            doubts.push(format!("{} of {sent} purchases got no answer", sent - self.answered));
+        }
+        if sent == 0 {
+            doubts.push("the script has sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned());
+        } else if self.accepted == 0 && !self.refused.is_empty() {
+            doubts.push(format!("the script has bought nothing: {}", self.describe(&self.refused)));
+        } else if self.accepted == 0 {
+            doubts.push("the script has bought nothing".to_owned());
+        } else if sold == 0 {
+            doubts
+                .push("the audit counts no new ticket: are the keys those of earlier purchases?".to_owned());
+        }
+        doubts
+    }
+
+    /// Names the most frequent answers, each with the shop's reason.
+    fn describe(&self, counts: &Counts) -> String {
+        let mut kinds: Vec<_> = counts.iter().collect();
+        kinds.sort_by_key(|(_, count)| Reverse(**count));
+        let kinds = kinds.into_iter().take(KINDS_SHOWN).map(|(label, count)| match self.reasons.get(label) {
+            Some(reason) => format!("{count} × {label} ({reason})"),
+            None => format!("{count} × {label}"),
+        });
+        kinds.collect::<Vec<_>>().join(", ")
+    }
+}

@@ -1,0 +1,126 @@
+//! Watches what a k6 script sends to the shop, and what the shop answers.
+//!
+//! A script need not know the settings of a comparison: each purchase gets the headers that it lacks. A script that sets
+//! another value would make the table untrue, so that is noted. Nothing here depends on what the script does with a response.
+
+use std::sync::{Mutex, MutexGuard};
+
+use buyers::{Answer, Order, Plan};
+use goose_k6::{Hook, Request};
+use reqwest::header::HeaderValue;
+use reqwest::{Method, Url};
+use serde::Deserialize;
+use service_kit::extract;
+use ticketing_types::{ChargeStrategy, EventId, PaymentKey, header};
+
+use super::answers::Answers;
+use super::events::Events;
+
+const EVENTS: &str = "/v1/events";
+
+pub(super) struct Traffic {
+    shop: Url,
+    headers: Vec<(&'static str, HeaderValue)>,
+    seen: Mutex<Seen>,
+    pub(super) events: Events,
+}
+
+#[derive(Default)]
+pub(super) struct Seen {
+    pub(super) answers: Answers,
+    /// Purchases that were sent to another address than `BASE_URL`.
+    pub(super) elsewhere: u64,
+    /// Whether a purchase has asked for a setting that does not promise a single charge.
+    pub(super) risks_money: bool,
+    /// A header that the script has set against the comparison.
+    pub(super) conflict: Option<String>,
+}
+
+/// The events in the body of a purchase, whose other fields may be wrong.
+#[derive(Deserialize)]
+struct Cart {
+    items: Vec<serde_json::Value>,
+}
+
+/// The answer to `POST /v1/events`. The shop chooses the id if the request has none.
+#[derive(Deserialize)]
+struct Created {
+    id: EventId,
+}
+
+impl Traffic {
+    pub(super) fn new(shop: &buyers::Shop, plan: &Plan) -> anyhow::Result<Self> {
+        let settings = [
+            (header::LOCK_STRATEGY, Some(plan.strategy.to_string())),
+            (header::CHARGE_STRATEGY, plan.charge_strategy.map(|strategy| strategy.to_string())),
+            (header::PAYMENT_KEY, plan.payment_key.map(|key| key.to_string())),
+            (header::FAULT, plan.fault.as_ref().map(ToString::to_string)),
+        ];
+        let headers =
+            settings.into_iter().filter_map(|(name, value)| Some(value?.parse().map(|value| (name, value))));
+        Ok(Self {
+            shop: shop.base().parse()?,
+            headers: headers.collect::<Result<_, _>>()?,
+            seen: Mutex::default(),
+            events: Events::new(shop),
+        })
+    }
+
+    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().expect("no VU panics while it holds the lock")
+    }
+
+    fn is_for_shop(&self, request: &Request) -> bool {
+        request.url.origin() == self.shop.origin()
+    }
+}
+
+impl Hook for Traffic {
+    fn before(&self, request: &mut Request) {
+        if !is_post(request, Order::PATH) {
+            return;
+        }
+        if !self.is_for_shop(request) {
+            self.seen().elsewhere += 1;
+            return;
+        }
+        for (name, wanted) in &self.headers {
+            let sent = request.headers.entry(*name).or_insert(wanted.clone());
+            if !sent.as_bytes().eq_ignore_ascii_case(wanted.as_bytes()) {
+                self.seen().conflict = Some(format!("{name}: {sent:?} instead of {wanted:?}"));
+            }
+        }
+        let sent = |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        self.seen().risks_money |=
+            sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh)
+                || sent(header::CHARGE_STRATEGY).parse().is_ok_and(|money: ChargeStrategy| !money.promises());
+        for item in extract::parse(&request.body).map_or_else(|_| Vec::new(), |cart: Cart| cart.items) {
+            if let Ok(event) = EventId::deserialize(&item["event_id"]) {
+                self.events.before_purchase(event);
+            }
+        }
+        self.seen().answers.send();
+    }
+
+    fn after(&self, _request: &Request, _status: u16) {}
+
+    fn reads_body(&self, request: &Request) -> bool {
+        self.is_for_shop(request) && (is_post(request, Order::PATH) || is_post(request, EVENTS))
+    }
+
+    fn after_body(&self, request: &Request, status: u16, body: &[u8]) {
+        if is_post(request, Order::PATH) {
+            let answer =
+                if status == 0 { Answer::default() } else { Answer::parse(status, false, None, body) };
+            answer.tickets.iter().for_each(|ticket| self.events.after_sale(ticket.event_id.clone()));
+            let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
+            self.seen().answers.receive(purchase, &answer);
+        } else if let (201, Ok(Created { id })) = (status, serde_json::from_slice(body)) {
+            self.events.after_creation(id);
+        }
+    }
+}
+
+fn is_post(request: &Request, path: &str) -> bool {
+    request.method == Method::POST && request.url.path().trim_end_matches('/').ends_with(path)
+}

@@ -1,0 +1,178 @@
+//! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock and its check.
+//!
+//! A 0 in this table says "this protection has worked". So it is shown only if the audit has counted, the requests have
+//! competed, and the side without the protection, if there is one, has done damage. Otherwise a word takes its place.
+
+use std::collections::BTreeSet;
+
+use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use comfy_table::ContentArrangement;
+use service_kit::table_of_numbers;
+use ticketing_types::audit::Verdict;
+
+use super::table::{WIDTH, range, wrap};
+use super::{ExperimentReport, SideReport};
+use crate::experiment::Experiment;
+
+/// The strategies that have a column.
+const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
+const NOT_RUN: &str = "–";
+
+/// The words of the cells, and what they mean.
+const WORDS: [(&str, &str); 4] = [
+    ("fail", "a promise was broken"),
+    ("unknown", "records or answers are missing, or no requests competed"),
+    ("untested", "nothing would have gone wrong without the protection either"),
+    ("skipped", "the shop cannot run this side"),
+];
+
+/// The main result of a comparison.
+pub(super) struct Summary {
+    /// The kinds of damage that have rows.
+    pub(super) groups: Vec<(&'static str, Vec<Row>)>,
+    /// The sides that have no column, and the meaning of words in the cells.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) struct Row {
+    pub(super) label: String,
+    pub(super) service: &'static str,
+    /// The damage under each of the [`COLUMNS`].
+    pub(super) damage: [String; 3],
+    /// Writes that the check of `raft` has refused.
+    pub(super) refused: String,
+}
+
+impl Summary {
+    pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
+        let mut groups = vec![("seats oversold", Vec::new()), ("cards charged twice", Vec::new())];
+        let mut notes = Vec::new();
+        for experiment in experiments {
+            let group = &mut groups[usize::from(!experiment.name.is_about_seats())].1;
+            for (label, sides) in experiment.rows() {
+                let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
+                if COLUMNS.iter().any(|&column| side(column).is_some()) {
+                    let service = experiment.name.service();
+                    group.push(Row {
+                        label: label.clone(),
+                        service,
+                        damage: COLUMNS
+                            .map(|column| side(column).map_or(NOT_RUN.into(), |side| experiment.cell(side))),
+                        refused: side("raft").map_or(NOT_RUN.into(), |side| refused(&side.result, service)),
+                    });
+                }
+                let others = sides.iter().filter(|side| !COLUMNS.contains(&experiment.protection(side)));
+                let others: Vec<_> = others
+                    .map(|side| format!("{} {}", experiment.protection(side), experiment.cell(side)))
+                    .collect();
+                if !others.is_empty() {
+                    let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Charged twice" };
+                    notes.push(format!("{damage} when {label}: {}.", others.join(", ")));
+                }
+            }
+        }
+        groups.retain(|(_, rows)| !rows.is_empty());
+        let cells: BTreeSet<_> =
+            experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.cell(side))).collect();
+        let used = WORDS.iter().filter(|(word, _)| cells.iter().any(|cell| cell.ends_with(word)));
+        notes.extend(used.map(|(word, meaning)| format!("{word}: {meaning}.")));
+        Self { groups, notes }
+    }
+}
+
+/// Returns the notes and then the table, for a screen of 80 columns.
+pub fn summary(experiments: &[ExperimentReport]) -> String {
+    let Summary { groups, notes } = Summary::of(experiments);
+    let notes: String = notes.iter().map(|note| wrap(note, 2)).collect();
+    if groups.is_empty() {
+        return notes;
+    }
+    let heads = ["\nexperiment", "\nlock of", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
+    let mut table = table_of_numbers(heads, 2);
+    // The padding of the last column is not printed.
+    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
+    for (damage, rows) in groups {
+        table.add_row([format!("{damage}:")]);
+        for Row { label, service, damage, refused } in rows {
+            table.add_row(
+                [format!("  {label}"), service.to_owned()].into_iter().chain(damage).chain([refused]),
+            );
+        }
+    }
+    format!("{notes}\n{}\n", table.trim_fmt())
+}
+
+impl ExperimentReport {
+    /// Returns the label and the sides of each row. The sides of a lost reply have the same lock, so each has its own row.
+    fn rows(&self) -> Vec<(String, &[SideReport])> {
+        if self.name != Experiment::LostReply {
+            return vec![(self.scenario.clone(), &self.sides)];
+        }
+        self.sides
+            .chunks(1)
+            .map(|side| (format!("{}, {} keys", self.scenario, side[0].setting), side))
+            .collect()
+    }
+
+    /// Returns the strategy of the service that this experiment tests.
+    fn protection(&self, side: &SideReport) -> &'static str {
+        match self.name {
+            Experiment::LostReply => side
+                .result
+                .rounds
+                .first()
+                .and_then(|round| round.charge_strategy)
+                .map_or("raft", |it| it.name()),
+            _ => side.setting,
+        }
+    }
+
+    fn damage(&self, round: &RoundReport) -> i64 {
+        if self.name.is_about_seats() { round.oversold } else { round.double_charged }
+    }
+
+    /// Returns the damage of a side, from its best to its worst round.
+    pub(super) fn cell(&self, side: &SideReport) -> String {
+        let StrategyReport { verdict, rounds, .. } = &side.result;
+        let is_known =
+            |round: &RoundReport| round.checks.values().all(|check| check.verdict != Verdict::Unknown);
+        if self.has_damage(side) {
+            let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
+            let damage = range(counted.map(|round| self.damage(round)));
+            return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
+        }
+        match verdict {
+            StrategyVerdict::Skipped => "skipped",
+            StrategyVerdict::Fail => "fail",
+            StrategyVerdict::Unknown => "unknown",
+            _ if !rounds.iter().all(is_known) => "unknown",
+            _ if !self.could_have_damage(side) => "untested",
+            _ => "0",
+        }
+        .to_owned()
+    }
+
+    fn has_damage(&self, side: &SideReport) -> bool {
+        side.result.rounds.iter().any(|round| self.damage(round) > 0)
+    }
+
+    fn could_have_damage(&self, side: &SideReport) -> bool {
+        let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
+        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected());
+        unprotected.is_none_or(|side| self.has_damage(side))
+            && (!self.name.is_about_seats() || side.result.rounds.iter().any(lacks_seats))
+    }
+}
+
+/// Returns the refused writes of a service, from the round with the fewest to that with the most.
+pub(super) fn refused(side: &StrategyReport, service: &str) -> String {
+    let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
+    match counts {
+        Some(counts) if counts.is_empty() => NOT_RUN.to_owned(),
+        Some(counts) => range(counts.into_iter().map(|count| count.cast_signed())),
+        None => "unknown".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

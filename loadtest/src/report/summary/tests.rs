@@ -1,0 +1,115 @@
+use buyers::judge;
+use clap::Parser as _;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::json;
+
+use super::*;
+use crate::cli::CompareArgs;
+
+const CASES: u64 = 300;
+
+/// How the rounds of a side have ended.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Ending {
+    Clean,
+    Damage,
+    BrokenPromise,
+    /// One round has a check without a result, and another check has failed as expected.
+    PartlyUnknown,
+    Unknown,
+    /// There were seats for all buyers.
+    NoShortage,
+    Skipped,
+}
+use Ending::*;
+
+const ENDINGS: [Ending; 10] =
+    [Clean, Clean, Clean, Damage, Damage, BrokenPromise, PartlyUnknown, Unknown, NoShortage, Skipped];
+
+fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u64>) -> RoundReport {
+    let (verdict, check, damage) = match ending {
+        Damage => ("race reproduced", "fail", damage),
+        BrokenPromise => ("fail", "fail", damage),
+        PartlyUnknown => ("race reproduced", "unknown", 0),
+        Unknown => ("unknown", "unknown", 0),
+        _ => ("pass", "pass", 0),
+    };
+    let (oversold, double_charged) = if experiment.is_about_seats() { (damage, 0) } else { (0, damage) };
+    let times = json!({ "p50": 1.0, "p95": 1.0, "p99": 1.0, "max": 1.0 });
+    let refused: serde_json::Map<_, _> =
+        refused.map(|n| (experiment.service().to_owned(), n.into())).into_iter().collect();
+    let round = json!({
+        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable", "capacity": 100, "buyers": 1000,
+        "sold": 100, "sold_out": if ending == NoShortage { 0 } else { 900 }, "oversold": oversold, "undersold": 0,
+        "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},
+        "wall_ms": 1.0, "purchases_per_s": 1.0, "latency_ms": times, "lock_wait_ms": times, "lost_201": 0,
+        "refused_writes": refused, "checks": { "I2": { "verdict": check, "detail": "" } }, "verdict": verdict, "reason": "",
+    });
+    serde_json::from_value(round).expect("a round")
+}
+
+/// Returns a default experiment whose sides have these rounds.
+fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>) -> ExperimentReport {
+    let args = CompareArgs::parse_from(["compare"]);
+    let side = |(setting, plan): (_, buyers::Plan)| SideReport {
+        setting,
+        result: judge::strategy(plan.strategy, rounds(setting)),
+    };
+    let sides = name.sides(&args).into_iter().map(side).collect();
+    ExperimentReport { name, scenario: name.scenario(&args), differs: "", same: String::new(), sides }
+}
+
+#[test]
+fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
+    let (names, mut zeros) = (CompareArgs::parse_from(["compare"]).experiments, 0);
+    for seed in 0..CASES {
+        let (random, mut all) = (&mut StdRng::seed_from_u64(seed), Vec::new());
+        for &name in &names {
+            let mut endings = Vec::new();
+            let report = experiment(name, |_| {
+                let (ending, count) =
+                    (ENDINGS[random.random_range(0..ENDINGS.len())], random.random_range(1..4));
+                let (odd_one, damage) = (random.random_range(0..count), random.random_range(1..=900));
+                endings.push((ending, damage));
+                let of = |at| if at == odd_one || ending == NoShortage { ending } else { Clean };
+                (0..count)
+                    .filter(|_| ending != Skipped)
+                    .map(|at| round(name, of(at), damage, Some(0)))
+                    .collect()
+            });
+            // The first side has no protection.
+            let race_does_damage = matches!(endings[0].0, Damage | BrokenPromise);
+            for (side, (ending, damage)) in report.sides.iter().zip(endings) {
+                let worst =
+                    if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
+                let expected = match ending {
+                    Damage => worst,
+                    BrokenPromise => format!("{worst} fail"),
+                    PartlyUnknown | Unknown => "unknown".to_owned(),
+                    Skipped => "skipped".to_owned(),
+                    NoShortage if name.is_about_seats() => "untested".to_owned(),
+                    Clean | NoShortage => if race_does_damage { "0" } else { "untested" }.to_owned(),
+                };
+                zeros += u32::from(expected == "0");
+                assert_eq!(report.cell(side), expected, "seed {seed}: {name:?}, {}", side.setting);
+            }
+            all.push(report);
+        }
+        let text = summary(&all);
+        let table = &text[text.find("\n\n").unwrap_or(0)..];
+        assert!(text.lines().all(|line| line.chars().count() <= 80) && table.lines().count() < 24, "{text}");
+    }
+    assert!(zeros > 100, "only {zeros} cases are right");
+}
+
+#[test]
+fn refused_writes_are_unknown_if_one_round_lacks_them() {
+    let name = Experiment::DoubleClick;
+    for (counts, expected) in
+        [([Some(0), Some(0)], "0"), ([Some(2), Some(7)], "2–7"), ([Some(0), None], "unknown")]
+    {
+        let report = experiment(name, |_| counts.map(|count| round(name, Clean, 0, count)).into());
+        assert_eq!(Summary::of(&[report]).groups[0].1[0].refused, expected);
+    }
+}

@@ -1,0 +1,166 @@
+//! The comparison credits a protection only with what it has done: shops whose lock is broken or missing, or that have no faults.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::Program;
+
+use crate::toy::ToyShop;
+use crate::{has_row, loadtest, report};
+
+const READY_WITHIN: Duration = Duration::from_secs(120);
+const SMALL: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
+
+/// A shop of separate programs, with two instances of each service.
+struct Programs {
+    door: String,
+    running: Vec<Program>,
+    folder: TempDir,
+}
+
+impl Programs {
+    /// `flags` returns more flags for an instance of a service, from the URLs of two lock clusters with one node each.
+    async fn start(flags: impl Fn(&str, usize, &[String]) -> String) -> Self {
+        let mut shop =
+            Self { door: String::new(), running: Vec::new(), folder: tempfile::tempdir().unwrap() };
+        let (folder, mut clusters) = (shop.folder.path().display().to_string(), Vec::new());
+        for ports in testkit::free_ports(4).chunks(2) {
+            let member = format!("1=127.0.0.1:{},127.0.0.1:{}", ports[0], ports[1]);
+            let words = format!("--id 1 --bootstrap --member {member} --data-dir {folder}/{}", ports[0]);
+            clusters.push(shop.run("lock-node", &words).await);
+        }
+        let database = |service: &str| format!("--database-url sqlite://{folder}/{service}.db");
+        let gateway = shop.serve(&format!("gateway {}", database("gateway"))).await;
+        let mut urls = Vec::<String>::new();
+        for service in ["inventory", "billing", "checkout"] {
+            let calls = match service {
+                "inventory" => String::new(),
+                "billing" => format!("--gateway-urls {gateway}"),
+                _ => format!("--inventory-urls {} --billing-urls {}", urls[0], urls[1]),
+            };
+            let words =
+                |at| format!("{service} {} {calls} {}", database(service), flags(service, at, &clusters));
+            urls.push([shop.serve(&words(0)).await, shop.serve(&words(1)).await].join(","));
+        }
+        let services =
+            format!("--inventory-urls {} --billing-urls {} --checkout-urls {}", urls[0], urls[1], urls[2]);
+        shop.door = shop
+            .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
+            .await;
+        testkit::wait_ready(READY_WITHIN, &shop.door).await;
+        shop
+    }
+
+    async fn serve(&mut self, words: &str) -> String {
+        self.run("last-ticket", &format!("{words} --listen 127.0.0.1:{}", testkit::free_ports(1)[0])).await
+    }
+
+    async fn run(&mut self, program: &str, words: &str) -> String {
+        let mut command = tokio::process::Command::new(testkit::binary(program));
+        command.args(words.split_whitespace()).env("RUST_LOG", "error");
+        let mut program = Program::spawn(program, command).unwrap();
+        let url = program.ready(READY_WITHIN).await;
+        self.running.push(program);
+        url
+    }
+
+    async fn compare(&self, words: &str) -> (Option<i32>, String) {
+        loadtest(&format!("{SMALL} {words} --target {}", self.door), self.folder.path()).await
+    }
+}
+
+fn side(out: &Path, experiment: usize, setting: &str) -> Value {
+    let sides = report(out)["experiments"][experiment]["sides"].take();
+    sides.as_array().unwrap().iter().find(|side| side["setting"] == setting).unwrap().clone()
+}
+
+#[tokio::test]
+async fn the_lock_alone_fails_in_each_service_if_its_instances_lock_in_different_clusters() {
+    let shop =
+        Programs::start(|_, at, clusters| format!("--enable-faults --lock-urls {}", clusters[at])).await;
+    let http = service_kit::http_client();
+    for (at, (service, experiment, damage)) in [
+        ("inventory", "last-tickets", "oversold"),
+        ("checkout", "double-click", "double_charged"),
+        ("billing", "delivered-twice", "double_charged"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        // Both instances are then between their read and their write at the same time, on any machine.
+        let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
+        http.put(&point)
+            .json(&json!({ "effect": "delay=200ms" }))
+            .send()
+            .await
+            .unwrap()
+            .error_for_status()
+            .unwrap();
+        let (status, text) =
+            shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
+        http.delete(&point).send().await.unwrap().error_for_status().unwrap();
+
+        let alone = side(shop.folder.path(), 0, "raft-unfenced");
+        let count = alone["rounds"][0][damage].as_i64().unwrap();
+        assert_eq!((status, &alone["verdict"], count > 0), (Some(1), &json!("fail"), true), "{service}");
+        assert_eq!(
+            alone["rounds"][0]["refused_writes"][service], 0,
+            "no check has helped the lock of {service}"
+        );
+        assert!(text.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
+        // The fence of the money needs the tokens of one cluster. Inventory's version does not.
+        if at == 0 {
+            let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
+            assert_eq!(checked[damage], 0);
+            assert!(checked["refused_writes"][service].as_u64().unwrap() > 0, "the check has done the work");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
+    let shop = Programs::start(|service, _, clusters| match service {
+        "billing" => "--enable-faults".to_owned(),
+        _ => format!("--enable-faults --lock-urls {}", clusters[0]),
+    })
+    .await;
+    let (_, text) = shop.compare("--experiments delivered-twice").await;
+    assert!(has_row(&text, "skipped raft-unfenced") && has_row(&text, "skipped raft"), "{text}");
+    assert!(text.contains("has not used the charge strategy raft-unfenced"));
+}
+
+#[tokio::test]
+async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
+    let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
+    let (status, text) = shop.compare("--experiments delivered-twice,paused-holder").await;
+    assert_eq!((status, text.matches(": this shop does not allow faults").count()), (Some(3), 5));
+    assert!(has_row(&text, "a lock holder is paused inventory – skipped skipped –"), "{text}");
+}
+
+#[tokio::test]
+async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let words =
+        format!("{SMALL} --experiments last-tickets,paused-holder --strategies raft --target {}", toy.base());
+    let (_, text) = loadtest(&words, out.path()).await;
+    assert_eq!(side(out.path(), 1, "raft")["verdict"], "skipped");
+    assert!(text.contains("too old to pause a lock holder"));
+    assert!(has_row(&text, "20 buyers want 5 seats inventory – – 0 unknown"), "{text}");
+}
+
+#[tokio::test]
+async fn buyers_who_do_not_compete_are_no_evidence() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    for (buyers, status, row) in [
+        ("--buyers 1 --capacity 1", 2, "1 buyers want 1 seats inventory – – unknown"),
+        ("--buyers 3 --capacity 1 --events 3", 2, "3 buyers want 3 seats inventory – – unknown"),
+        ("--buyers 9 --capacity 9", 0, "9 buyers want 9 seats inventory – – untested"),
+    ] {
+        let words =
+            format!("compare --strategies raft --rounds 1 --no-storm {buyers} --target {}", toy.base());
+        let (exit, text) = loadtest(&words, out.path()).await;
+        assert_eq!((exit, has_row(&text, row)), (Some(status), true), "{buyers}");
+    }
+}

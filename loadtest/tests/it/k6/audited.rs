@@ -1,0 +1,112 @@
+//! `loadtest compare --script` audits each event of a script, and passes only if the script has really bought.
+
+use buyers::Shop;
+use loadtest::target::Target;
+use ticketing_types::EventId;
+
+use super::script;
+use crate::toy::{Defect, ToyShop};
+use crate::{has_row, loadtest};
+
+/// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must return an id.
+fn buyers(body: &str) -> tempfile::TempDir {
+    script(&format!(
+        "export const options = {{ scenarios: {{ all: {{ executor: 'per-vu-iterations', vus: 30, iterations: 1 }} }},
+          discardResponseBodies: true }};
+        const post = (path, body, more = {{}}, responseType = 'none') => http.post(__ENV.BASE_URL + path, JSON.stringify(body),
+          {{ headers: {{ 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID(), ...more }}, responseType }});
+        const create = (id, capacity, type) =>
+          post('/v1/events', {{ id, name: 'Gala', capacity, price: {{ amount_minor: 1, currency: 'EUR' }} }}, {{}}, type);
+        const buy = (events, more, card = 'card_ok') =>
+          post('/v1/purchases', {{ buyer: `b-${{__VU}}`, items: events.map((event_id) => ({{ event_id, quantity: 1 }})), card }}, more);
+        {body}"
+    ))
+}
+
+/// Returns the exit status, the output, and the output without its line breaks.
+async fn compare(url: &str, flags: &str, body: &str) -> (Option<i32>, String, String) {
+    let words = format!("compare --script s.js --target {url} --strategies {flags}");
+    let (status, text) = loadtest(&words, buyers(body).path()).await;
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    (status, text, words)
+}
+
+async fn start() -> Target {
+    Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap()
+}
+
+async fn create(shop: &Shop, id: &str, capacity: u32) {
+    shop.create_event(&EventId::parse(id).unwrap(), id, capacity).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named_but_not_blamed() {
+    let toy = ToyShop::start(Some(Defect::SellsForever)).await;
+    create(&Shop::new(&toy.base()).unwrap(), "old", 5).await;
+    let body = "export const setup = () => { create('new', 1); }; export default () => buy(['old']);";
+    let (status, text, _) = compare(&toy.base(), "raft", body).await;
+    assert_eq!((status, has_row(&text, "fail raft 6 30 25 0")), (Some(1), true));
+
+    let (status, text, words) = compare(&toy.base(), "raft", body).await;
+    assert_eq!((status, has_row(&text, "unknown raft 6 30 30 0")), (Some(2), true));
+    assert!(words.contains("before this run, the audit of old said fail, with 25 oversold"));
+}
+
+#[tokio::test]
+async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
+    let target = start().await;
+    create(&target.shop, "old", 40).await;
+    let body = "export const setup = () => { create(undefined, 7); return create(undefined, 100, 'text').json('id'); };
+        export default (id) => { create(`own-${__VU}`, 1); buy(['old', id, `own-${__VU}`]); };";
+    let (status, text, _) = compare(target.shop.base(), "atomic", body).await;
+    assert_eq!((status, has_row(&text, "pass atomic 177 90 0 0")), (Some(0), true));
+
+    // The tickets of the first run are not counted again.
+    let (status, text, _) = compare(target.shop.base(), "atomic", "export default () => buy(['old']);").await;
+    assert_eq!((status, has_row(&text, "pass atomic 40 10 0 0")), (Some(0), true));
+    let (status, _, words) =
+        compare(target.shop.base(), "atomic", "export default () => buy(['old']);").await;
+    assert_eq!((status, words.contains("has bought nothing: 30 × 409 sold-out")), (Some(2), true));
+}
+
+#[tokio::test]
+async fn purchases_that_are_turned_away_make_a_run_unknown() {
+    let target = start().await;
+    create(&target.shop, "gala", 100).await;
+    let other_address = target.shop.base().replace("127.0.0.1", "localhost");
+    for (others, note) in [
+        (
+            "buy(['nowhere'])",
+            "29 of 30 purchases were turned away: 29 × 422 unknown-event (the cart contains the event nowhere",
+        ),
+        ("buy(['gala'], {}, 'no card')", "29 of 30 purchases were turned away: 29 × 400 invalid-request ("),
+        (
+            "buy(['gala'], { 'Idempotency-Key': '' })",
+            "29 of 30 purchases were turned away: 29 × 400 idempotency-key",
+        ),
+        (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to another address"),
+    ] {
+        let body = format!("export default () => __VU == 1 ? buy(['gala']) : {others};");
+        let (status, text, words) = compare(target.shop.base(), "atomic", &body).await;
+        assert_eq!(
+            (status, has_row(&text, "unknown atomic 100 1 0 0"), words.contains(note)),
+            (Some(2), true, true),
+            "{note}"
+        );
+    }
+    let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
+    assert_eq!(compare(target.shop.base(), "atomic", declined).await.0, Some(0), "this is part of a sale");
+}
+
+#[tokio::test]
+async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
+    let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
+    for (event, tries, status) in [("round-a", "__VU == 1 ? 2 : 1", 2), ("round-b", "2", 0)] {
+        let body = format!(
+            "export const setup = () => {{ create('{event}', 5); }};
+            export default () => {{ for (let n = {tries}; n > 0; n--) buy(['{event}'], {{ 'Idempotency-Key': `{event}-${{__VU}}` }}); }};"
+        );
+        let (exit, _, words) = compare(&toy.base(), "raft", &body).await;
+        assert_eq!((exit, words.contains("29 × 503 lock-unavailable")), (Some(status), status == 2));
+    }
+}

@@ -1,0 +1,70 @@
+//! Checks that a round of an experiment has tested its protection.
+//!
+//! A shop that sells nothing oversells nothing, and buyers who come one after the other need no lock. The audit of such a
+//! round finds no damage, but that does not show that the protection works. So it is *unknown*.
+
+use std::collections::BTreeMap;
+
+use ticketing_types::audit::Invariant;
+
+use super::checks::{pass, unknown};
+use crate::{Evidence, Record};
+
+/// What competes in the round of an experiment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Race {
+    /// Buyers want seats of the same event.
+    Buyers,
+    /// The clicks of a buyer have the same key.
+    Clicks,
+    /// The shop itself repeats a request, which buyers cannot see.
+    Repeats,
+    /// A holder of inventory's lock is paused between its read and its write.
+    PausedHolder {
+        /// Whether another buyer has got a ticket during the pause.
+        was_overtaken: bool,
+    },
+}
+
+impl Race {
+    pub(super) fn check(self, evidence: &Evidence) -> Invariant {
+        let Evidence { plan, burst, .. } = evidence;
+        let audits = || evidence.audits.iter().flatten();
+        let (is_tested, if_tested, if_not) = match self {
+            _ if !burst.records.iter().any(|record| record.answer.is_completed()) => {
+                (false, "", "no buyer has got a ticket")
+            }
+            Self::Buyers => (
+                overlap(&burst.records, |record| record.index % plan.events),
+                "buyers of one event have sent their requests at the same time",
+                "no two buyers of one event have overlapped",
+            ),
+            Self::Clicks => (
+                overlap(&burst.records, |record| record.index),
+                "buyers have sent their clicks at the same time",
+                "the clicks of no buyer have overlapped",
+            ),
+            Self::Repeats => (true, "buyers have paid", ""),
+            Self::PausedHolder { was_overtaken } => (
+                was_overtaken && audits().any(|audit| audit.oversold + audit.stale_tokens_rejected > 0),
+                "the paused holder has written after its successor",
+                "the paused holder has not written after its successor",
+            ),
+        };
+        if is_tested { pass(if_tested.into()) } else { unknown(format!("{if_not}, so nothing was tested")) }
+    }
+}
+
+/// Whether two requests of the same group were in progress at the same time. Requests that were turned away do not count.
+fn overlap(records: &[Record], group: impl Fn(&Record) -> u32) -> bool {
+    let has_competed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
+    let mut records: Vec<_> = records.iter().filter(has_competed).collect();
+    records.sort_by(|a, b| a.sent_ms.total_cmp(&b.sent_ms));
+    // Until the first overlap, the last request of a group is also the one that ends last.
+    let mut answered_ms = BTreeMap::new();
+    records.into_iter().any(|record| {
+        answered_ms
+            .insert(group(record), record.answered_ms())
+            .is_some_and(|earlier| record.sent_ms < earlier)
+    })
+}

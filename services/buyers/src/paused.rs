@@ -1,0 +1,136 @@
+//! A round that shows what the check of a write is for: a lock holder is paused until it has lost its lock.
+//!
+//! ```text
+//! first buyer    gets the lock, reads "1 seat is free", is paused . . . . . . . . . . continues, and writes
+//! second buyer                  waits for the lock until the session expires, buys the seat
+//! ```
+//!
+//! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. No step depends on a
+//! timer of this module, so the order is the same on a slow machine and with any time to live.
+
+use std::time::{Duration, Instant};
+
+use futures::future::{join_all, try_join_all};
+use service_kit::breakpoints::Orders;
+use ticketing_types::header;
+use ticketing_types::stepping::Step;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::judge::{self, Race};
+use crate::{Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError};
+
+/// How often the breakpoint is read, which also renews it.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Runs and judges a round for each plan, which has one seat. The rounds run at the same time, so that all wait for the same
+/// expiry. The shop must allow faults.
+pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec<RoundReport>, ShopError> {
+    for plan in plans {
+        shop.probe(plan).await?;
+        shop.prepare(plan).await?;
+    }
+    let begun = Instant::now();
+    // All are paused first: a pause ends the session of its instance, in which a second buyer might be waiting.
+    let holders = try_join_all(plans.iter().map(|plan| Holder::pause(shop, plan, begun))).await?;
+    join_all(holders.into_iter().map(|holder| holder.overtake(begun, progress))).await.into_iter().collect()
+}
+
+/// The first buyer's purchase. If this is dropped, the purchase continues when its breakpoint expires.
+struct Holder<'a> {
+    shop: &'a Shop,
+    plan: &'a Plan,
+    breakpoints: String,
+    purchase: AbortOnDropHandle<Vec<Record>>,
+}
+
+impl<'a> Holder<'a> {
+    /// Sends the purchase, and waits until it is paused behind its read, or has ended.
+    async fn pause(shop: &'a Shop, plan: &'a Plan, begun: Instant) -> Result<Self, ShopError> {
+        let breakpoints = format!("inventory.{}", uuid::Uuid::new_v4().simple());
+        shop.order(&breakpoints, &paused_behind_the_read()).await.map_err(explain)?;
+        let purchase =
+            buy(shop.clone(), plan.burst_order(0), Some(breakpoints.clone()), plan.request_timeout, begun);
+        let holder =
+            Self { shop, plan, breakpoints, purchase: AbortOnDropHandle::new(tokio::spawn(purchase)) };
+        while !holder.is_paused().await? && !holder.purchase.is_finished() {
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(holder)
+    }
+
+    async fn is_paused(&self) -> Result<bool, ShopError> {
+        let step = self.shop.order(&self.breakpoints, &paused_behind_the_read()).await?;
+        Ok(matches!(step, Some(Step::ReadStock { .. })))
+    }
+
+    /// Lets the second buyer buy, then lets the first one continue.
+    async fn overtake(self, begun: Instant, progress: &Progress) -> Result<RoundReport, ShopError> {
+        let (shop, plan) = (self.shop, self.plan);
+        let second = buy(shop.clone(), plan.burst_order(1), None, plan.request_timeout, begun);
+        let second = AbortOnDropHandle::new(tokio::spawn(second));
+        while !second.is_finished() {
+            self.is_paused().await?;
+            sleep(LOOK_EVERY).await;
+        }
+        let mut records = second.await.expect("a buyer does not panic");
+        let was_overtaken =
+            records.iter().any(|record| record.answer.is_completed()) && self.is_paused().await?;
+        shop.order(&self.breakpoints, &Orders::default()).await?;
+        records.extend(self.purchase.await.expect("a buyer does not panic"));
+
+        let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
+        // From the event's audit, because the counters of an instance also have the writes of the other rounds.
+        let refused =
+            evidence.audits.iter().flatten().map(|audit| audit.stale_tokens_rejected.unsigned_abs());
+        evidence.lock_use.refused_writes.extend(refused.map(|count| ("inventory", count)));
+        let mut report = judge::experiment(&evidence, Race::PausedHolder { was_overtaken });
+        if !report.is_counted() {
+            report.refused_writes.clear();
+        }
+        Ok(report)
+    }
+}
+
+fn paused_behind_the_read() -> Orders {
+    Orders { wait_at: vec!["read".to_owned()], pause: true, drop_reply_at: None }
+}
+
+/// Sends an order until its outcome is known, at most for `timeout`.
+async fn buy(
+    shop: Shop,
+    order: Order,
+    breakpoints: Option<String>,
+    timeout: Duration,
+    begun: Instant,
+) -> Vec<Record> {
+    let mut records = Vec::new();
+    loop {
+        let mut request = shop.purchase(&order, timeout);
+        if let Some(name) = &breakpoints {
+            request = request.header(header::BREAKPOINTS, name);
+        }
+        let sent = Instant::now();
+        let answer = Answer::read(request.send().await).await;
+        let pause = answer.retry_pause().filter(|_| begun.elapsed() < timeout);
+        records.push(Record::new(&order, records.len() as u32, sent - begun, sent.elapsed(), answer));
+        match pause {
+            Some(pause) => sleep(pause).await,
+            None => return records,
+        }
+    }
+}
+
+/// Names the reason if the shop cannot pause a request.
+fn explain(error: ShopError) -> ShopError {
+    let detail = match error {
+        ShopError::Refused { status: 403, .. } => {
+            "this shop does not allow faults, so it cannot pause a lock holder"
+        }
+        ShopError::Refused { status: 404 | 405, .. } => {
+            "this shop is too old to pause a lock holder: it needs version 0.3.0"
+        }
+        error => return error,
+    };
+    ShopError::StrategyUnavailable { detail: detail.to_owned() }
+}
