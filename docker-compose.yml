@@ -4,7 +4,7 @@
 #
 #   docker compose up                            starts everything, and prints the presenter's link to the page
 #   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
-#   docker compose run --rm loadtest compare     writes its report to ./loadtest-report
+#   docker compose run --rm loadtest compare     writes its report to ./loadtest-report; --quick is enough for a first look
 #   docker compose kill billing-1                stops an instance and its member; the others continue
 #   docker compose --profile "*" down -v         deletes everything, data included
 #

@@ -35,7 +35,8 @@ services:
   loadtest:
     environment:
       <<: *proxy
-      # Makes the README's comparison short.
+      # Makes the README's comparison short. With so few buyers, the race needs a delay.
+      LOADTEST_WIDEN_MS: 10
       LOADTEST_ROUNDS: 1
       LOADTEST_BUYERS: 20
       LOADTEST_CAPACITY: 10
