@@ -86,6 +86,18 @@ impl Db {
         }
     }
 
+    /// Returns the statements that begin the transaction of [`crate::with_snapshot!`].
+    #[doc(hidden)]
+    pub fn __begin_snapshot(&self) -> &'static str {
+        match self.engine() {
+            Engine::Sqlite => "begin",
+            // The usual limit is short because writers hold row locks. A reader holds none, and needs time to decode many rows.
+            Engine::Postgres => {
+                "begin isolation level repeatable read read only; set local idle_in_transaction_session_timeout = '10s'"
+            }
+        }
+    }
+
     /// Runs `work` in a transaction, and again while the database is busy.
     ///
     /// `work` ends its transaction with [`Tx::commit`] or [`Tx::rollback`] and the value that this returns. An error

@@ -46,6 +46,7 @@
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
 mod batch;
+mod checked;
 mod conditional;
 mod db;
 mod errors;
@@ -58,6 +59,7 @@ mod tx;
 mod writer;
 
 pub use batch::Batch;
+pub use checked::{Checked, Unreadable};
 pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine, Migrations};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};

@@ -37,6 +37,21 @@ macro_rules! with_reader {
     };
 }
 
+/// Like [`with_reader!`], for several queries that all see the database as it was at one moment. Writers do not wait for them.
+///
+/// Give `&mut *c` to each query.
+#[macro_export]
+macro_rules! with_snapshot {
+    ($db:expr, $c:ident => $body:expr) => {
+        $crate::with_reader!($db, connection => {
+            let mut snapshot = sqlx::Connection::begin_with(connection, $db.__begin_snapshot()).await?;
+            let $c = &mut *snapshot;
+            let read: sqlx::Result<_> = $body;
+            snapshot.commit().await.and(read)
+        })
+    };
+}
+
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __read {

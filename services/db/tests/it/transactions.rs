@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::join;
-use service_db::{is_outcome_unknown, is_retryable, with_reader, with_tx, with_writer};
+use service_db::{is_outcome_unknown, is_retryable, with_reader, with_snapshot, with_tx, with_writer};
 use tokio::sync::{Barrier, Notify};
 
 use crate::support::{New, add, balance, connect, owners, set_balance};
@@ -34,6 +34,21 @@ testkit::for_each_engine! {
         });
         assert_eq!(deleted.await.unwrap(), 3);
         assert_eq!(owners(&db).await, before);
+        db.close().await;
+    }
+
+    async fn a_snapshot_does_not_see_what_is_committed_between_its_queries(database: testkit::TestDb) {
+        const COUNT: &str = "select count(*) from account";
+        let db = connect(database.url()).await;
+        for expected in [0, 1] {
+            let counts: (i64, i64) = with_snapshot!(db, c => {
+                let before = sqlx::query_scalar(COUNT).fetch_one(&mut *c).await?;
+                New::of("ann", expected).insert(&db).await?;
+                Ok((before, sqlx::query_scalar(COUNT).fetch_one(&mut *c).await?))
+            })
+            .unwrap();
+            assert_eq!(counts, (expected, expected));
+        }
         db.close().await;
     }
 

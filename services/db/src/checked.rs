@@ -1,0 +1,52 @@
+//! [`Checked`]: reads rows of which some may be damaged.
+//!
+//! A query normally fails as a whole if one value cannot be decoded. The audit must name such a row, and still read the others.
+
+use std::fmt;
+
+use sqlx::{ColumnIndex, Decode, FromRow, Row, Type};
+
+/// A row, or why it cannot be read. The first column of the query must be the id by which people find the row.
+#[derive(Debug)]
+pub struct Checked<T>(pub Result<T, Unreadable>);
+
+/// A row with a value that the service does not write.
+#[derive(Debug)]
+pub struct Unreadable {
+    id: String,
+    column: String,
+}
+
+impl<T> Checked<T> {
+    /// Returns the row, or adds a sentence about it to `conflicts`.
+    pub fn or_note(self, table: &str, conflicts: &mut Vec<String>) -> Option<T> {
+        self.0.map_err(|unreadable| conflicts.push(format!("{unreadable} in the table {table}"))).ok()
+    }
+}
+
+impl<'r, R: Row, T: FromRow<'r, R>> FromRow<'r, R> for Checked<T>
+where
+    usize: ColumnIndex<R>,
+    String: Decode<'r, R::Database> + Type<R::Database>,
+{
+    fn from_row(row: &'r R) -> sqlx::Result<Self> {
+        match T::from_row(row) {
+            // Without the value itself, which may be a secret.
+            Err(sqlx::Error::ColumnDecode { index, source }) => {
+                let column = match source.downcast::<sqlx::Error>().map(|inner| *inner) {
+                    // A conversion of the whole row has named the column.
+                    Ok(sqlx::Error::ColumnDecode { index, .. }) => index,
+                    _ => index,
+                };
+                Ok(Self(Err(Unreadable { id: row.try_get(0)?, column: column.replace('"', "") })))
+            }
+            decoded => Ok(Self(Ok(decoded?))),
+        }
+    }
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} has no valid {}", self.id, self.column)
+    }
+}
