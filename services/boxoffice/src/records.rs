@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use chrono::Utc;
 use serde::de::DeserializeOwned;
-use service_kit::Problem;
 use service_kit::peer::{Call, CallError};
+use service_kit::{Peer, Problem};
+use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::billing::{BillingRecords, PaymentIds};
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 use ticketing_types::inventory::InventoryRecords;
 use ticketing_types::{EventId, PaymentId};
 
-use crate::domain::audit::Records;
+use crate::domain::audit::{Records, judge};
 use crate::upstream::Upstream;
 
 /// Ids in one lookup.
@@ -21,34 +23,66 @@ const REFERENCES_MAX: usize = 1000;
 /// How long to retry a call.
 const RETRY_FOR: Duration = Duration::from_secs(3);
 
+/// Audits an event. What looks wrong may be a purchase that has changed meanwhile, so then the purchases are read again.
+pub(crate) async fn audit(services: &[Upstream; 4], event_id: &EventId) -> Result<AuditReport, Problem> {
+    // Before the reading, so that nothing counts as late because the reading was slow.
+    let now = Utc::now();
+    let mut records = read(services, event_id).await?;
+    let report = judge(event_id, &records, now);
+    if report.verdict != Verdict::Fail {
+        return Ok(report);
+    }
+    let [checkout, ..] = services;
+    records.read_again(purchases(&checkout.peer, event_id).await);
+    Ok(judge(event_id, &records, now))
+}
+
 /// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read later.
 pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
-    let path = format!("/v1/audit-records/{event_id}");
-    let checkout: Option<CheckoutRecords> = readable(call(checkout.get(&path)).await);
-    let inventory: Option<InventoryRecords> = match call(inventory.get(&path)).await {
+    let checkout = purchases(checkout, event_id).await;
+    let stored = || checkout.iter().flat_map(|records| &records.purchases);
+    let inventory: Option<InventoryRecords> = match call(inventory.get(path(event_id))).await {
         Err(CallError::Refused { problem, .. }) if problem.status == StatusCode::NOT_FOUND => {
-            return Err(problem);
+            // A purchase gets its price when inventory holds its seats. Then the event has existed.
+            return match stored().any(|purchase| purchase.amount_minor.is_some()) {
+                true => Ok(Records { checkout, is_event_missing: true, ..Records::default() }),
+                false => Err(problem),
+            };
         }
         result => readable(result),
     };
     // The holds as well: a hold without a purchase may have been paid, too. The ids are the same.
-    let purchases =
-        checkout.iter().flat_map(|records| &records.purchases).map(|purchase| purchase.id.payment());
-    let holds = inventory.iter().flat_map(|records| &records.holds);
-    let holds = holds.filter_map(|hold| PaymentId::parse(hold.id.as_str()).ok());
-    let ids: Vec<PaymentId> = purchases.chain(holds).collect::<BTreeSet<_>>().into_iter().collect();
+    let holds = inventory.iter().flat_map(|records| &records.holds).map(|hold| hold.id.as_str());
+    let ids: BTreeSet<&str> = stored().map(|purchase| purchase.id.as_str()).chain(holds).collect();
+    let ids: Vec<PaymentId> = ids.into_iter().filter_map(|id| PaymentId::parse(id).ok()).collect();
     let (billing, gateway) = tokio::join!(
         in_parts(&ids, |payment_ids| billing.post("/v1/audit-records").json(&PaymentIds { payment_ids })),
         in_parts(&ids, |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })),
     );
-    let billing = billing.map(|parts: Vec<BillingRecords>| BillingRecords {
-        payments: parts.into_iter().flat_map(|part| part.payments).collect(),
+    let billing = billing.map(|parts: Vec<BillingRecords>| {
+        let (payments, conflicts) = joined(parts.into_iter().map(|part| (part.payments, part.conflicts)));
+        BillingRecords { payments, conflicts }
     });
-    let gateway = gateway.map(|parts: Vec<Ledger>| Ledger {
-        totals: parts.into_iter().flat_map(|part| part.totals).collect(),
+    let gateway = gateway.map(|parts: Vec<Ledger>| {
+        let (totals, conflicts) = joined(parts.into_iter().map(|part| (part.totals, part.conflicts)));
+        Ledger { totals, conflicts }
     });
-    Ok(Records { inventory, checkout, billing, gateway })
+    Ok(Records { inventory, checkout, billing, gateway, is_event_missing: false })
+}
+
+async fn purchases(checkout: &Peer, event_id: &EventId) -> Option<CheckoutRecords> {
+    readable(call(checkout.get(path(event_id))).await)
+}
+
+fn path(event_id: &EventId) -> String {
+    format!("/v1/audit-records/{event_id}")
+}
+
+/// Joins the records of several lookups, and their conflicts.
+fn joined<T>(parts: impl Iterator<Item = (Vec<T>, Vec<String>)>) -> (Vec<T>, Vec<String>) {
+    let (records, conflicts): (Vec<_>, Vec<_>) = parts.unzip();
+    (records.into_iter().flatten().collect(), conflicts.concat())
 }
 
 /// Looks all ids up. Makes one call even without ids, to find out whether the service can be read.

@@ -46,8 +46,10 @@ macro_rules! with_snapshot {
         $crate::with_reader!($db, connection => {
             let mut snapshot = sqlx::Connection::begin_with(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *snapshot;
-            let read: sqlx::Result<_> = $body;
-            snapshot.commit().await.and(read)
+            // Its own block, so that a `return` in `body` also ends the transaction.
+            let read: sqlx::Result<_> = async { $body }.await;
+            let read = read?;
+            snapshot.commit().await.map(|()| read)
         })
     };
 }

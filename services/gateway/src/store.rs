@@ -4,6 +4,8 @@
 //! another call has appended one meanwhile, the number is taken: the call reads again. The key is part of the line, so a retry
 //! always finds it.
 
+mod audit;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -145,10 +147,7 @@ impl Ledger {
     }
 
     /// Returns what is stored about these references, without those that are unknown.
-    pub(crate) async fn histories(
-        &self,
-        references: &[PaymentId],
-    ) -> sqlx::Result<BTreeMap<PaymentId, History>> {
+    async fn histories(&self, references: &[PaymentId]) -> sqlx::Result<BTreeMap<PaymentId, History>> {
         let rows: Vec<LineRow> = with_reader!(self.db, c => {
             // Never an empty list, which is not SQL.
             let mut sql = QueryBuilder::new(select_line!("where reference in (''"));

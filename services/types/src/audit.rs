@@ -12,7 +12,7 @@ use crate::EventId;
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     Pass,
-    /// The records of a service could not be read.
+    /// The records of a service could not be read, or purchases were in progress.
     Unknown,
     Fail,
 }
@@ -69,7 +69,7 @@ pub struct AuditReport {
     pub ticket_without_charge: i64,
     /// Writes refused because a newer fencing token had been seen.
     pub stale_tokens_rejected: i64,
-    /// I1 to I10, those that an audit can check.
+    /// I1 to I11, those that an audit can check.
     pub invariants: BTreeMap<String, Invariant>,
     pub verdict: Verdict,
 }

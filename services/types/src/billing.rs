@@ -74,6 +74,29 @@ pub struct PaymentRecord {
     pub captured_minor: i64,
     /// Σ refunds, in minor units.
     pub refunded_minor: i64,
+    /// Missing in the answers of version 0.2.
+    #[serde(default)]
+    pub details: Option<PaymentDetails>,
+}
+
+/// What the audit compares with the purchase and the ledger of a payment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PaymentDetails {
+    /// Absent if the payment was voided before it was requested.
+    pub request: Option<AuthorizePayment>,
+    /// The id of its authorization in the ledger.
+    pub authorization_id: Option<String>,
+    /// The refunds that are done.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refunds: Vec<RefundRecord>,
+}
+
+/// A refund that the card gateway has executed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct RefundRecord {
+    /// The id of its entry in the ledger.
+    pub entry_id: Option<String>,
+    pub amount: Money,
 }
 
 /// `POST /v1/captures` and `POST /v1/audit-records` of billing: up to 1,000 payments at once.
@@ -86,6 +109,9 @@ pub struct PaymentIds {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct BillingRecords {
     pub payments: Vec<PaymentRecord>,
+    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::billing::Card;
 use crate::inventory::Ticket;
-use crate::{Buyer, Cart, ChargeStrategy, Money, PaymentKey, PurchaseId, Strategy};
+use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, PurchaseId, Strategy};
 
 /// `POST /v1/purchases`, with an `Idempotency-Key` header.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -106,6 +106,22 @@ pub struct PurchaseRecord {
     pub created_at: DateTime<Utc>,
     /// When its state last changed.
     pub updated_at: DateTime<Utc>,
+    /// Missing in the answers of version 0.2.
+    #[serde(default)]
+    #[sqlx(skip)]
+    pub details: Option<PurchaseDetails>,
+}
+
+/// What the audit compares with the hold, the payment and the ledger of a purchase.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PurchaseDetails {
+    pub card: Card,
+    pub currency: Option<Currency>,
+    pub charge_strategy: ChargeStrategy,
+    /// The tickets of this event that the buyer got, sorted.
+    pub ticket_ids: Vec<String>,
+    /// The purchase that the table `fence` names for this buyer and key.
+    pub key_owner: Option<String>,
 }
 
 /// `GET /v1/audit-records/{event_id}` of checkout: every purchase whose cart names the event.
@@ -113,4 +129,7 @@ pub struct PurchaseRecord {
 pub struct CheckoutRecords {
     /// The oldest first.
     pub purchases: Vec<PurchaseRecord>,
+    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }

@@ -98,10 +98,30 @@ pub struct LedgerTotals {
     pub captured_minor: i64,
     /// Σ refunds, in minor units.
     pub refunded_minor: i64,
+    /// The entries behind the sums, oldest first. Missing in the answers of version 0.2.
+    #[serde(default)]
+    pub entries: Vec<EntryRecord>,
+}
+
+/// An entry of the ledger, for the audit.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct EntryRecord {
+    pub id: String,
+    pub kind: EntryKind,
+    pub amount: Money,
+    /// Absent for a void and a refund.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub card: Option<Card>,
+    /// The authorization that it captures or voids.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization_id: Option<String>,
 }
 
 /// The answer to [`LedgerLookup`], without references that the gateway does not know.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Ledger {
     pub totals: Vec<LedgerTotals>,
+    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }

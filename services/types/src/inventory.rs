@@ -168,6 +168,22 @@ pub struct HoldRecord {
     pub strategy: Strategy,
     /// The fencing token that it was written with.
     pub fencing_token: Option<i64>,
+    /// Missing in the answers of version 0.2.
+    #[serde(default)]
+    #[sqlx(skip)]
+    pub details: Option<HoldDetails>,
+}
+
+/// What the audit compares with the purchase of a hold.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct HoldDetails {
+    pub buyer: Buyer,
+    /// The price of the whole cart.
+    pub amount: Money,
+    /// Whether its tickets are cancelled.
+    pub is_cancelled: bool,
+    /// Its tickets of this event, sorted.
+    pub ticket_ids: Vec<String>,
 }
 
 /// `GET /v1/audit-records/{event_id}` of inventory: everything that is stored about an event.
@@ -180,4 +196,7 @@ pub struct InventoryRecords {
     pub stale_tokens_rejected: i64,
     /// The fencing tokens of accepted writes, in the order in which they were written.
     pub accepted_tokens: Vec<i64>,
+    /// Each sentence names rows of this service that contradict each other, or that cannot be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }

@@ -1,5 +1,6 @@
 //! Billing's database. Every method is one statement or one short transaction.
 
+mod audit;
 mod payments;
 mod refunds;
 

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use guard::{WriteRule, fence};
 use service_db::{Db, NewRow, with_reader, with_writer};
 use sqlx::{Database, Encode, QueryBuilder, Type};
-use ticketing_types::billing::{BillingRecords, Card, PaymentRecord};
+use ticketing_types::billing::Card;
 use ticketing_types::{Buyer, Currency, PaymentId};
 
 use super::Store;
@@ -97,22 +97,6 @@ impl Store {
             where (status = 'authorizing' or status = 'capturing' or status = 'voiding') and updated_at < $1 order by updated_at limit $2";
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(before).bind(limit).fetch_all(c).await)
     }
-
-    /// Returns every row of these payments, for the audit.
-    pub(crate) async fn audit(&self, payment_ids: &[PaymentId]) -> sqlx::Result<BillingRecords> {
-        let rows: Vec<Payment> = with_reader!(self.db, c => {
-            let mut sql = QueryBuilder::new("select * from payment where true");
-            push_ids(&mut sql, payment_ids);
-            sql.push(" order by attempt_id").build_query_as().fetch_all(c).await
-        })?;
-        let record = |row: Payment| PaymentRecord {
-            id: row.payment_id,
-            status: row.status.public(),
-            captured_minor: row.captured_minor,
-            refunded_minor: row.refunded_minor,
-        };
-        Ok(BillingRecords { payments: rows.into_iter().map(record).collect() })
-    }
 }
 
 /// Writes the new statuses of rows. `None` for a row that has changed since it was read.
@@ -152,7 +136,7 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
 }
 
 /// Adds the condition that a row belongs to one of these payments.
-fn push_ids<'a, D: Database>(sql: &mut QueryBuilder<D>, payment_ids: &'a [PaymentId])
+pub(super) fn push_ids<'a, D: Database>(sql: &mut QueryBuilder<D>, payment_ids: &'a [PaymentId])
 where
     &'a PaymentId: Encode<'a, D> + Type<D>,
 {

@@ -114,8 +114,15 @@ testkit::for_each_engine! {
         world.refund("p-1", "r-1", 200).answer().await;
         let call = world.call(reqwest::Method::POST, "/v1/audit-records");
         let records = call.json(&json!({"payment_ids": ["p-1", "p-2"]})).answer().await;
+        let ledger = world.http.get(format!("{}/v1/ledger/p-1", world.gateway_url)).answer().await.body;
+        let euros = |amount_minor| json!({"amount_minor": amount_minor, "currency": "EUR"});
+        let details = json!({
+            "request": {"buyer": "alice", "amount": euros(500), "card": "card_ok"},
+            "authorization_id": ledger[0]["id"],
+            "refunds": [{"entry_id": ledger[2]["id"], "amount": euros(200)}],
+        });
         let expected = json!({
-            "payments": [{"id": "p-1", "status": "captured", "captured_minor": 500, "refunded_minor": 200}],
+            "payments": [{"id": "p-1", "status": "captured", "captured_minor": 500, "refunded_minor": 200, "details": details}],
         });
         assert_eq!(records.body, expected);
         world.stop().await;

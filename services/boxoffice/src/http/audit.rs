@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use chrono::Utc;
 use serde::Deserialize;
 use service_kit::{ApiPath, ApiQuery, Problem};
 use ticketing_types::EventId;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::id::shorten_uuids;
+use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
-use crate::domain::audit::{Records, Statements, is_complete, judge};
+use crate::domain::audit::{Statements, is_complete};
 use crate::domain::wait::Wait;
 use crate::records;
 use crate::state::AppState;
@@ -73,14 +73,17 @@ pub(super) async fn statements(
     State(state): State<AppState>,
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<Statements>, Problem> {
-    Statements::of(&read(&state, &event_id).await?).map(Json).ok_or_else(|| {
+    let _turn = turn(&state).await?;
+    Statements::of(&records::read(&state.services, &event_id).await?).map(Json).ok_or_else(|| {
         Problem::busy("instances-unavailable", Duration::from_secs(1))
             .detail("the records of a service could not be read")
     })
 }
 
+/// Audits once. The turn ends with this function, so a client that waits does not block other audits.
 async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
-    let mut report = judge(event_id, &read(state, event_id).await?, Utc::now());
+    let _turn = turn(state).await?;
+    let mut report = records::audit(&state.services, event_id).await?;
     for invariant in report.invariants.values_mut() {
         // Everyone may read this, and the id of a purchase is enough to cancel it.
         invariant.detail = shorten_uuids(&invariant.detail);
@@ -88,11 +91,9 @@ async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Prob
     Ok(report)
 }
 
-/// Reads once. The turn ends with this function, so a client that waits does not block other audits.
-async fn read(state: &AppState, event_id: &EventId) -> Result<Records, Problem> {
+async fn turn(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
     let turn = tokio::time::timeout(TURN_WITHIN, state.audits.acquire()).await;
-    let _turn = turn.map_err(|_| {
+    turn.ok().and_then(Result::ok).ok_or_else(|| {
         Problem::busy("too-many-audits", Duration::from_secs(5)).detail("other audits are running")
-    })?;
-    records::read(&state.services, event_id).await
+    })
 }

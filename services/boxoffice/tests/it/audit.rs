@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use axum::extract::Path;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use boxoffice::Config;
@@ -12,11 +13,26 @@ use crate::stub::{Door, Stub, config, nobody};
 
 const THEN: &str = "2026-11-30T12:00:00Z";
 
+fn price() -> Value {
+    json!({"amount_minor": 5000, "currency": "EUR"})
+}
+
+/// The one purchase that the stubs agree about.
+fn purchase(status: &str) -> Value {
+    let details = json!({"card": "card_ok", "currency": "EUR", "charge_strategy": "raft", "ticket_ids": ["t-1"],
+        "key_owner": "p-1"});
+    let now = chrono::Utc::now();
+    json!({"id": "p-1", "buyer": "alice", "idempotency_key": "k", "status": status, "reason": null,
+        "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "raft", "payment_key": "stable",
+        "created_at": now, "updated_at": now, "details": details})
+}
+
 fn inventory() -> Stub {
     let event = json!({"id": "gala", "name": "Gala", "capacity": 1, "price": {"amount_minor": 5000, "currency": "EUR"},
         "available": 0, "held": 0, "sold": 1, "oversold": 0, "availability": "sold_out", "created_at": THEN});
     let hold = json!({"id": "p-1", "status": "confirmed", "quantity": 1, "tickets": 1, "expires_at": THEN,
-        "strategy": "raft", "fencing_token": 7});
+        "strategy": "raft", "fencing_token": 7,
+        "details": {"buyer": "alice", "amount": price(), "is_cancelled": false, "ticket_ids": ["t-1"]}});
     let records =
         json!({"event": event, "holds": [hold], "stale_tokens_rejected": 2, "accepted_tokens": [7]});
     let not_found = (
@@ -32,24 +48,27 @@ fn inventory() -> Stub {
 }
 
 fn checkout() -> Stub {
-    let purchase = json!({"id": "p-1", "buyer": "alice", "idempotency_key": "k", "status": "completed",
-        "reason": null, "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "raft",
-        "payment_key": "stable", "created_at": THEN, "updated_at": THEN});
-    let records = json!({"purchases": [purchase]});
-    Stub::with(Router::new().route("/v1/audit-records/{id}", get(move || async move { Json(records) })))
+    let records = json!({"purchases": [purchase("completed")]});
+    let answer = async move |Path(event): Path<String>| {
+        Json(if event == "nothing" { json!({"purchases": []}) } else { records })
+    };
+    Stub::with(Router::new().route("/v1/audit-records/{id}", get(answer)))
 }
 
 fn billing() -> Stub {
+    let request = json!({"buyer": "alice", "amount": price(), "card": "card_ok"});
     let records = json!({"payments": [{"id": "p-1", "status": "captured", "captured_minor": 5000,
-        "refunded_minor": 0}]});
+        "refunded_minor": 0, "details": {"request": request, "authorization_id": "e-1"}}]});
     Stub::with(Router::new().route("/v1/audit-records", post(move || async move { Json(records) })))
 }
 
 fn gateway(captures: i64) -> Stub {
     let answer = async move |Json(lookup): Json<Value>| {
         assert_eq!(lookup["references"], json!(["p-1"]), "a purchase and its hold are asked for once");
+        let entries = json!([{"id": "e-1", "kind": "authorize", "amount": price(), "card": "card_ok"},
+            {"id": "e-2", "kind": "capture", "amount": price(), "card": "card_ok", "authorization_id": "e-1"}]);
         Json(json!({"totals": [{"reference": "p-1", "authorizations": captures, "captures": captures,
-            "captured_minor": 5000 * captures, "refunded_minor": 0}]}))
+            "captured_minor": 5000 * captures, "refunded_minor": 0, "entries": entries}]}))
     };
     Stub::with(Router::new().route("/v1/ledger/lookup", post(answer)))
 }
@@ -157,10 +176,7 @@ async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
     let left = readings.clone();
     let records = async move || {
         let status = if left.fetch_sub(1, Relaxed) > 0 { "pending" } else { "completed" };
-        let now = chrono::Utc::now();
-        Json(json!({"purchases": [{"id": "p-1", "buyer": "alice", "idempotency_key": "k", "status": status,
-            "reason": null, "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "raft",
-            "payment_key": "stable", "created_at": now, "updated_at": now}]}))
+        Json(json!({"purchases": [purchase(status)]}))
     };
     let checkout = Stub::with(Router::new().route("/v1/audit-records/{id}", get(records)));
     let (inventory, billing, gateway) = (inventory(), billing(), gateway(1));
@@ -175,4 +191,38 @@ async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
         assert_eq!(problem["errors"][0]["pointer"], "/wait", "{problem}");
         assert!(problem["detail"].to_string().contains(cause), "{problem}");
     }
+}
+
+#[tokio::test]
+async fn a_purchase_that_is_made_between_the_readings_of_two_services_is_not_called_wrong() {
+    // Checkout's first answer is from before the sale that the other services have.
+    let readings = Arc::new(AtomicUsize::new(0));
+    let sold = purchase("completed");
+    let records = async move || {
+        let purchases = if readings.fetch_add(1, Relaxed) == 0 { vec![] } else { vec![sold] };
+        Json(json!({"purchases": purchases}))
+    };
+    let checkout = Stub::with(Router::new().route("/v1/audit-records/{id}", get(records)));
+    let (inventory, billing, gateway) = (inventory(), billing(), gateway(1));
+    let door = door(&inventory, &checkout, &billing, gateway.url()).await;
+    let report = door.json("/v1/audit/gala").await;
+    assert_eq!(
+        (&report["verdict"], &report["purchases"]["pending"]),
+        (&json!("unknown"), &json!(1)),
+        "{report:#}"
+    );
+    assert_eq!(door.json("/v1/audit/gala").await["verdict"], "pass");
+    assert_eq!(checkout.count("GET /v1/audit-records"), 3, "an audit that passes reads once");
+}
+
+#[tokio::test]
+async fn an_event_that_inventory_has_lost_fails() {
+    let (inventory, checkout, billing, gateway) = (inventory(), checkout(), billing(), gateway(1));
+    let door = door(&inventory, &checkout, &billing, gateway.url()).await;
+    let report = door.json("/v1/audit/lost").await;
+    assert_eq!(report["verdict"], "fail", "{report:#}");
+    assert_eq!(
+        report["invariants"]["I11"]["detail"],
+        "checkout has held seats for p-1, but inventory has no such event"
+    );
 }

@@ -57,15 +57,19 @@ pub struct Terms {
 
 impl Order {
     pub fn new(request: BuyTickets, key: &IdempotencyKey) -> Self {
-        // Our own JSON, because white space and the order of members in the request have no meaning.
-        let text = serde_json::to_vec(&request).expect("a request is plain data with string keys");
         Self {
-            fingerprint: hash(&text),
+            fingerprint: fingerprint(&request),
             buyer: request.buyer,
             idempotency_key: key.as_str().to_owned(),
             items: request.items,
             card: request.card,
         }
+    }
+
+    /// Whether the fingerprint is that of the buyer, the cart and the card.
+    pub(crate) fn fits_fingerprint(&self) -> bool {
+        let request = BuyTickets { buyer: self.buyer.clone(), items: self.items.clone(), card: self.card };
+        self.fingerprint == fingerprint(&request)
     }
 
     /// Returns the name of the buyer's key in the table `fence`.
@@ -135,6 +139,11 @@ impl Purchase {
             timings: self.timings,
         }
     }
+}
+
+fn fingerprint(request: &BuyTickets) -> String {
+    // Our own JSON, because white space and the order of members in the request have no meaning.
+    hash(&serde_json::to_vec(request).expect("a request is plain data with string keys"))
 }
 
 /// Returns the SHA-256 hash in hexadecimal digits.

@@ -5,8 +5,7 @@ use std::time::Duration;
 use service_db::{Engine, with_reader, with_writer};
 use service_kit::{Attempts, pause_after};
 use sqlx::{AssertSqlSafe, types::Json};
-use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord};
-use ticketing_types::{Buyer, Cart, EventId, PurchaseId};
+use ticketing_types::{Buyer, PurchaseId};
 
 use super::Store;
 use crate::domain::purchase::{Purchase, now};
@@ -131,28 +130,5 @@ impl Store {
             Some(buyer) => sqlx::query_as(OF_BUYER).bind(limit).bind(buyer).bind(buyer.normalized().ok()),
             None => sqlx::query_as(OF_ALL).bind(limit),
         }.fetch_all(c).await)
-    }
-
-    /// Returns every purchase whose cart contains the event, the oldest first.
-    pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
-        const SQL: &str = "select p.purchase_id, p.buyer, p.idempotency_key, p.items, p.status, p.reason, \
-            p.amount_minor, p.strategy, p.payment_key, p.created_at, coalesce(p.changed_at, p.created_at) as updated_at \
-            from purchase_of_event e join purchase p on p.purchase_id = e.purchase_id \
-            where e.event_id = $1 order by p.created_at, p.purchase_id";
-        #[derive(sqlx::FromRow)]
-        struct Row {
-            #[sqlx(flatten)]
-            record: PurchaseRecord,
-            #[sqlx(json)]
-            items: Cart,
-        }
-        let rows: Vec<Row> =
-            with_reader!(self.db, c => sqlx::query_as(SQL).bind(event_id).fetch_all(c).await)?;
-        let record = |Row { record, items }| {
-            let wanted = items.by_event();
-            let (quantity, quantity_all) = (wanted[event_id].into(), wanted.values().sum::<u32>().into());
-            PurchaseRecord { quantity, quantity_all, ..record }
-        };
-        Ok(CheckoutRecords { purchases: rows.into_iter().map(record).collect() })
     }
 }

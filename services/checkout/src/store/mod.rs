@@ -1,7 +1,9 @@
 //! Checkout's database. Every write is one statement, and every write of a driver has the number of its claim as a condition.
 //!
-//! This file has the statements that each purchase needs; `drivers.rs` those that continue, cancel and list purchases.
+//! This file has the statements that each purchase needs; `drivers.rs` those that continue, cancel and list purchases;
+//! `audit.rs` what the audit reads.
 
+mod audit;
 mod drivers;
 
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use ticketing_types::billing::Card;
-use ticketing_types::gateway::{EntryKind, LedgerEntry, LedgerTotals};
+use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerEntry, LedgerTotals};
 use ticketing_types::{Money, PaymentId};
 
 /// One line of the ledger. Lines are never changed.
@@ -29,6 +29,13 @@ impl From<Line> for LedgerEntry {
             amount: line.amount,
             at: line.at,
         }
+    }
+}
+
+impl From<&Line> for EntryRecord {
+    fn from(line: &Line) -> Self {
+        let &Line { kind, amount, card, .. } = line;
+        Self { id: line.id.clone(), kind, amount, card, authorization_id: line.authorization_id.clone() }
     }
 }
 
@@ -90,6 +97,7 @@ impl History {
             captures: count(EntryKind::Capture),
             captured_minor: self.sum_minor(EntryKind::Capture),
             refunded_minor: self.sum_minor(EntryKind::Refund),
+            entries: self.lines.iter().map(EntryRecord::from).collect(),
         }
     }
 

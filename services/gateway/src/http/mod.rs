@@ -197,7 +197,7 @@ fn check_key(key: &str) -> Result<(), Problem> {
     }
 }
 
-/// Return the sums of these references. Unknown ones are left out.
+/// Return the sums and the entries of these references. Unknown ones are left out.
 #[utoipa::path(
     post, path = "/v1/ledger/lookup", tag = "gateway", request_body = LedgerLookup,
     responses(
@@ -212,10 +212,7 @@ async fn lookup(
     if lookup.references.len() > REFERENCES_MAX {
         return Err(Problem::invalid("/references", "up to 1000 references can be looked up at once"));
     }
-    let histories = state.ledger.histories(&lookup.references).await;
-    let histories = histories.map_err(|error| service_db::problem(&error))?;
-    let totals = histories.into_iter().map(|(reference, history)| history.totals(reference)).collect();
-    Ok(Json(LedgerView { totals }))
+    state.ledger.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
 }
 
 /// Return all ledger lines of a reference, oldest first.

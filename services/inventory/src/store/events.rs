@@ -1,9 +1,9 @@
-//! The statements for events, and what the audit reads.
+//! The statements for events.
 
 use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_writer};
 use ticketing_types::EventId;
-use ticketing_types::inventory::{CreateEvent, EventView, HoldRecord, InventoryRecords};
+use ticketing_types::inventory::{CreateEvent, EventView};
 use ticketing_types::stepping::Row;
 
 use super::Store;
@@ -27,14 +27,8 @@ macro_rules! select_event {
     };
 }
 
-/// The holds of the event `$1`, each with its seats and tickets of this event.
-pub(super) const HOLDS: &str = "select h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token,
-            cast(sum(i.quantity) as bigint) as quantity,
-            (select count(*) from ticket t where t.hold_id = h.hold_id and t.event_id = $1) as tickets
-       from hold_item i join hold h on h.hold_id = i.hold_id
-      where i.event_id = $1
-      group by h.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.created_at
-      order by h.created_at, h.hold_id";
+/// The event `$1`.
+pub(super) const EVENT: &str = select_event!("where e.event_id = $1");
 
 impl Store {
     /// Inserts an event; `false` if its id is used.
@@ -66,8 +60,7 @@ impl Store {
     }
 
     pub(crate) async fn event(&self, id: &EventId) -> sqlx::Result<Option<EventView>> {
-        const SQL: &str = select_event!("where e.event_id = $1");
-        with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)
+        with_reader!(self.db, c => sqlx::query_as(EVENT).bind(id).fetch_optional(c).await)
     }
 
     /// Returns the newest events whose ids begin with `prefix`, behind the event `after`. An event is never deleted and keeps
@@ -98,22 +91,5 @@ impl Store {
             None => sqlx::query_as(FIRST).bind(prefix).bind(limit).fetch_all(c).await,
             Some(id) => sqlx::query_as(BEHIND).bind(prefix).bind(limit).bind(id).fetch_all(c).await,
         })
-    }
-
-    /// Returns everything that is stored about an event. The parts are read one after the other, so they fit together only
-    /// while nothing is sold.
-    pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
-        const ACCEPTED: &str =
-            "select fencing_token from accepted_token where event_id = $1 order by version";
-        const REFUSED: &str = "select refused from refused_token where event_id = $1";
-        let Some(event) = self.event(id).await? else { return Ok(None) };
-        let holds: Vec<HoldRecord> =
-            with_reader!(self.db, c => sqlx::query_as(HOLDS).bind(id).fetch_all(c).await)?;
-        let accepted_tokens =
-            with_reader!(self.db, c => sqlx::query_scalar(ACCEPTED).bind(id).fetch_all(c).await)?;
-        let refused: Option<i64> =
-            with_reader!(self.db, c => sqlx::query_scalar(REFUSED).bind(id).fetch_optional(c).await)?;
-        let stale_tokens_rejected = refused.unwrap_or_default();
-        Ok(Some(InventoryRecords { event, holds, stale_tokens_rejected, accepted_tokens }))
     }
 }

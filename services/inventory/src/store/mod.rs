@@ -4,8 +4,10 @@
 //! |---|---|
 //! | [`section`] | the read and the write of the critical section |
 //! | [`finish`] | confirm, release, expire |
-//! | [`events`] | events, and what the audit reads |
+//! | [`events`] | events |
+//! | [`audit`] | what the audit reads |
 
+mod audit;
 mod events;
 mod finish;
 mod section;

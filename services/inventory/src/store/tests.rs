@@ -160,7 +160,7 @@ testkit::for_each_engine! {
 async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
     let db = testkit::sqlite();
     let store = Store::connect(db.url()).await.expect("a store");
-    for (statement, table) in [(super::section::READ, " i "), (super::events::HOLDS, " t ")] {
+    for (statement, table) in [(super::section::READ, " i "), (super::audit::HOLDS, " t ")] {
         let explain = sqlx::AssertSqlSafe(format!("explain query plan {statement}"));
         let plan: Vec<(i64, i64, i64, String)> =
             with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");

@@ -16,6 +16,7 @@
 //! | [`live_log`] | the logs of the lock nodes and their majority, as the page gets them |
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
 //! | [`money`] | a card processor that is slow or ends an authorization, and errors after a commit |
+//! | [`audit`] | the audit after each edit of the databases, and during a sale |
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
 //! | [`bad_input`] | invalid requests |
@@ -33,6 +34,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 mod api_document;
+mod audit;
 mod bad_input;
 mod carts;
 mod crash;

@@ -1,14 +1,18 @@
-//! One function per promise, from I1 to I10. Each returns a verdict and a sentence with the numbers behind it.
+//! One function per promise, from I1 to I10; `agreement.rs` has I11. Each returns a verdict and a sentence with the numbers behind it.
+
+use std::collections::BTreeMap;
 
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::PaymentStatus;
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 use ticketing_types::inventory::HoldStatus;
 
+use super::agreement::records_agree;
+use super::findings::{name, plural};
 use super::records::{GRACE, View};
 
 /// Checks all promises that the records can prove.
-pub(super) fn all(view: &View<'_>) -> [(&'static str, Invariant); 9] {
+pub(super) fn all(view: &View<'_>) -> [(&'static str, Invariant); 10] {
     [
         ("I1", stock_adds_up(view)),
         ("I2", sold_within_capacity(view)),
@@ -19,6 +23,7 @@ pub(super) fn all(view: &View<'_>) -> [(&'static str, Invariant); 9] {
         ("I7", each_hold_ends_once(view)),
         ("I8", tokens_never_fall(view)),
         ("I10", no_free_seat_refused(view)),
+        ("I11", records_agree(view)),
     ]
 }
 
@@ -55,35 +60,53 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
             let what = format!("there are {sold} tickets, but finished purchases have {finished}");
             findings.differ(view.at_rest(), what);
         }
+        if let Some(limit) = event.max_per_buyer {
+            for (buyer, seats) in seats_by_buyer(view).into_iter().filter(|&(_, seats)| seats > limit) {
+                findings.wrong(format!("{buyer} has {seats} seats, but the limit per buyer is {limit}"));
+            }
+        }
         kept = format!("{sold} of {capacity} seats sold, all to finished purchases");
     }
     findings.verdict(kept)
 }
 
+/// Counts the seats that each buyer holds, or has valid tickets for.
+fn seats_by_buyer<'a>(view: &View<'a>) -> BTreeMap<&'a str, i64> {
+    let mut seats = BTreeMap::new();
+    for hold in
+        view.holds().iter().filter(|hold| matches!(hold.status, HoldStatus::Placed | HoldStatus::Confirmed))
+    {
+        if let Some(details) = hold.details.as_ref().filter(|details| !details.is_cancelled) {
+            *seats.entry(details.buyer.as_str()).or_default() += hold.quantity;
+        }
+    }
+    seats
+}
+
 fn charged_what_it_costs(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "gateway"]);
-    let (mut pending, mut total_minor) = (0, 0);
+    let mut total_minor = 0_i64;
     for purchase in view.purchases().iter().filter(|_| view.records.gateway.is_some()) {
         let (id, charges, net) = (&purchase.id, view.charges(purchase), view.net_minor(purchase));
-        total_minor += net;
+        total_minor = total_minor.saturating_add(net);
         let due = match purchase.status {
             PurchaseStatus::Completed => purchase.amount_minor,
             PurchaseStatus::Rejected | PurchaseStatus::Cancelled => Some(0),
-            PurchaseStatus::Pending => {
-                pending += 1;
-                Some(net)
-            }
+            PurchaseStatus::Pending => Some(net),
         };
         if charges > 1 {
             findings.wrong(format!("{id} was charged {charges} times"));
         } else if due != Some(net) {
             let due = due.map_or("an unknown amount".to_owned(), |due| due.to_string());
-            findings.wrong(format!("{id} is {} and was charged {net}, not {due}", status(purchase.status)));
+            findings.wrong(format!("{id} is {} and was charged {net}, not {due}", name(purchase.status)));
+        } else if purchase.status != PurchaseStatus::Pending && view.has_open_authorization(purchase) {
+            findings.wrong(format!(
+                "{id} is {}, but the ledger has an open authorization for it",
+                name(purchase.status)
+            ));
         }
     }
-    if pending > 0 {
-        findings.open(format!("{pending} purchases are pending"));
-    }
+    view.note_pending(&mut findings);
     let purchases = view.purchases().len();
     findings.verdict(format!(
         "{purchases} purchases, each charged its price once or not at all; {total_minor} charged, in minor units"
@@ -98,6 +121,14 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
         if group.len() > 1 || charges > 1 {
             let (purchases, charges) = (plural(group.len() as i64, "purchase"), plural(charges, "charge"));
             findings.wrong(format!("{buyer} has {purchases} and {charges} under one key"));
+        } else if let [PurchaseRecord { id, details: Some(details), .. }] = group[..]
+            && details.key_owner.as_deref() != Some(id.as_str())
+        {
+            // A retry would not find this purchase, or the key has also bought tickets of another event.
+            let owner = details.key_owner.as_deref().unwrap_or("no purchase");
+            findings.wrong(format!(
+                "checkout has the purchase {id}, but its table fence gives the key to {owner}"
+            ));
         }
     }
     findings.verdict(format!("{} keys, each with one purchase and at most one charge", groups.len()))
@@ -111,9 +142,9 @@ fn refunds_within_charges(view: &View<'_>) -> Invariant {
     let billing = view.records.billing.iter().flat_map(|records| &records.payments);
     let billing =
         billing.map(|payment| ("billing", &payment.id, payment.refunded_minor, payment.captured_minor));
-    let mut refunded_minor = 0;
+    let mut refunded_minor = 0_i64;
     for (who, id, refunded, captured) in ledger.chain(billing) {
-        refunded_minor += if who == "billing" { 0 } else { refunded };
+        refunded_minor = refunded_minor.saturating_add(if who == "billing" { 0 } else { refunded });
         if refunded > captured {
             findings.wrong(format!("{who} refunded {refunded} of {captured} for {id}"));
         }
@@ -146,10 +177,9 @@ fn nothing_unfinished(view: &View<'_>) -> Invariant {
     for purchase in view.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
         let is_open = |status| matches!(status, PaymentStatus::Authorizing | PaymentStatus::Authorized);
         // A race can leave several rows of one payment, of which one is ended. I3 counts what the others have charged.
-        let rows = view.payments(purchase);
+        let rows = view.payments(purchase.id.as_str());
         if !rows.is_empty() && rows.iter().all(|payment| is_open(payment.status)) {
-            let what =
-                format!("{} is {} and its payment is still open", purchase.id, status(purchase.status));
+            let what = format!("{} is {} and its payment is still open", purchase.id, name(purchase.status));
             if view.now > purchase.updated_at + GRACE { findings.wrong(what) } else { findings.open(what) }
         }
     }
@@ -164,9 +194,8 @@ fn each_hold_ends_once(view: &View<'_>) -> Invariant {
     for hold in view.holds() {
         let due = if hold.status == HoldStatus::Confirmed { hold.quantity } else { 0 };
         if hold.tickets != due {
-            let (name, tickets) =
-                (format!("{:?}", hold.status).to_lowercase(), plural(hold.tickets, "ticket"));
-            findings.wrong(format!("hold {} of {} is {name} and has {tickets}", hold.id, hold.quantity));
+            let (status, tickets) = (name(hold.status), plural(hold.tickets, "ticket"));
+            findings.wrong(format!("hold {} of {} is {status} and has {tickets}", hold.id, hold.quantity));
         }
     }
     for purchase in view.purchases().iter().filter(|_| view.records.inventory.is_some()) {
@@ -178,19 +207,17 @@ fn each_hold_ends_once(view: &View<'_>) -> Invariant {
         };
         if confirmed != due {
             let became = if confirmed { "became tickets" } else { "did not become tickets" };
-            findings.wrong(format!("{} is {} and its hold {became}", purchase.id, status(purchase.status)));
+            findings.wrong(format!("{} is {} and its hold {became}", purchase.id, name(purchase.status)));
         }
     }
     if let Some(event) = view.records.inventory.as_ref().map(|records| &records.event) {
         let placed = view.holds().iter().filter(|hold| hold.status == HoldStatus::Placed);
         let held: i64 = placed.map(|hold| hold.quantity).sum();
         let tickets: i64 = view.holds().iter().map(|hold| hold.tickets).sum();
+        // Inventory reads both at one moment.
         for (what, counted, sum) in [("held", event.held, held), ("sold", event.sold, tickets)] {
             if counted != sum {
-                findings.differ(
-                    view.at_rest(),
-                    format!("{counted} seats are {what}, but the holds add up to {sum}"),
-                );
+                findings.wrong(format!("{counted} seats are {what}, but the holds add up to {sum}"));
             }
         }
     }
@@ -233,17 +260,4 @@ fn no_free_seat_refused(view: &View<'_>) -> Invariant {
         (_, 0) => format!("{seats} left, and no buyer was refused"),
         _ => format!("{seats} left; they were on hold, or too few, when buyers of {refused} were refused"),
     })
-}
-
-fn plural(n: i64, what: &str) -> String {
-    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
-}
-
-fn status(status: PurchaseStatus) -> &'static str {
-    match status {
-        PurchaseStatus::Pending => "pending",
-        PurchaseStatus::Completed => "completed",
-        PurchaseStatus::Rejected => "rejected",
-        PurchaseStatus::Cancelled => "cancelled",
-    }
 }

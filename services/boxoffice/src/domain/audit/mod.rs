@@ -8,7 +8,7 @@
 //! | | what must be true | records |
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
-//! | I2 | no more sold than there are seats; every ticket belongs to a finished purchase | inventory, checkout |
+//! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to a finished purchase | inventory, checkout |
 //! | I3 | a completed purchase is charged its price once, any other not at all | checkout, processor |
 //! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, processor |
 //! | I5 | no more refunded than charged | processor, billing |
@@ -16,12 +16,18 @@
 //! | I7 | each hold is released, expired or turned into tickets: one of them, once | inventory, checkout |
 //! | I8 | the fencing tokens of accepted writes never fall | inventory |
 //! | I10 | no buyer was refused a free seat | inventory, checkout |
+//! | I11 | the records of all services agree about each purchase | all four |
 //!
 //! I9 (contention never causes a 5xx other than 503) leaves no records: the buyers of a round judge it.
 //!
 //! If a service cannot be read, or a purchase is still pending, the promises that depend on it are *unknown*, unless the
 //! other records already show that they are broken. An audit is complete when the sale is at rest.
+//!
+//! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail` therefore counts only
+//! after [`Records::read_again`].
 
+mod agreement;
+mod findings;
 mod invariants;
 mod records;
 mod statements;

@@ -3,18 +3,17 @@
 use std::collections::{BTreeMap, HashMap};
 
 use chrono::{DateTime, TimeDelta, Utc};
-use ticketing_types::audit::{Invariant, Verdict};
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
 use ticketing_types::inventory::{HoldRecord, HoldStatus, InventoryRecords};
 
+use super::findings::{Findings, plural};
+
 /// How long something may be unfinished after its time: the recovery worker looks every few seconds.
 pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
 /// How long a purchase may be without progress, waiting for locks included.
 const BUDGET: TimeDelta = TimeDelta::seconds(60);
-/// How many examples a check names.
-const EXAMPLES: usize = 3;
 
 /// What the services returned. `None` means that a service could not be read.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +23,39 @@ pub(crate) struct Records {
     pub(crate) billing: Option<BillingRecords>,
     /// The card processor's own ledger.
     pub(crate) gateway: Option<Ledger>,
+    /// Inventory has answered that it has no such event.
+    pub(crate) is_event_missing: bool,
+}
+
+impl Records {
+    /// Takes a second reading of checkout, made after all other records were read.
+    ///
+    /// A purchase that has begun or changed between the two readings was in progress while the other services were read. So it
+    /// counts as pending. Every other purchase that has ended was at rest all the time, and all its records must fit.
+    pub(crate) fn read_again(&mut self, later: Option<CheckoutRecords>) {
+        self.checkout = self.checkout.take().zip(later).map(|(earlier, mut later)| {
+            let earlier: HashMap<_, _> =
+                earlier.purchases.iter().map(|purchase| (&purchase.id, purchase)).collect();
+            for purchase in &mut later.purchases {
+                if earlier.get(&purchase.id).is_none_or(|earlier| *earlier != purchase) {
+                    purchase.status = PurchaseStatus::Pending;
+                }
+            }
+            later
+        });
+    }
+
+    /// Returns what each service has found in its own tables.
+    pub(super) fn conflicts(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let all = [
+            ("checkout", self.checkout.as_ref().map(|records| &records.conflicts)),
+            ("inventory", self.inventory.as_ref().map(|records| &records.conflicts)),
+            ("billing", self.billing.as_ref().map(|records| &records.conflicts)),
+            ("the ledger", self.gateway.as_ref().map(|records| &records.conflicts)),
+        ];
+        all.into_iter()
+            .flat_map(|(service, found)| found.into_iter().flatten().map(move |what| (service, what)))
+    }
 }
 
 /// The records, indexed by the id that a purchase, its hold and its payment share.
@@ -54,17 +86,25 @@ impl<'a> View<'a> {
 
     /// Starts a check that needs the records of these services.
     pub(super) fn check(&self, needed: &[&str]) -> Findings {
-        let Records { inventory, checkout, billing, gateway } = self.records;
+        let Records { inventory, checkout, billing, gateway, .. } = self.records;
         let all = [
             ("inventory", inventory.is_some()),
             ("checkout", checkout.is_some()),
             ("billing", billing.is_some()),
             ("gateway", gateway.is_some()),
         ];
-        let missing = all.into_iter().filter(|(name, readable)| !readable && needed.contains(name));
-        Findings {
-            wrong: vec![],
-            open: missing.map(|(name, _)| format!("{name} could not be read")).collect(),
+        let mut findings = Findings::default();
+        for (name, _) in all.into_iter().filter(|(name, readable)| !readable && needed.contains(name)) {
+            findings.open(format!("{name} could not be read"));
+        }
+        findings
+    }
+
+    /// Leaves a check open while purchases are pending.
+    pub(super) fn note_pending(&self, findings: &mut Findings) {
+        match self.pending().count() as i64 {
+            0 => {}
+            count => findings.open(format!("{} pending", plural(count, "purchase"))),
         }
     }
 
@@ -80,8 +120,12 @@ impl<'a> View<'a> {
         self.holds.get(purchase.id.as_str()).copied()
     }
 
-    pub(super) fn payments(&self, purchase: &PurchaseRecord) -> &[&'a PaymentRecord] {
-        self.payments.get(purchase.id.as_str()).map_or(&[], Vec::as_slice)
+    pub(super) fn payments(&self, id: &str) -> &[&'a PaymentRecord] {
+        self.payments.get(id).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn ledger(&self, purchase: &PurchaseRecord) -> Option<&'a LedgerTotals> {
+        self.ledger.get(purchase.id.as_str()).copied()
     }
 
     /// Returns the number of tickets of a purchase; `None` if inventory could not be read.
@@ -93,17 +137,23 @@ impl<'a> View<'a> {
     /// Returns how often the card was charged for a purchase. An authorization that is never captured counts, too: it blocks
     /// the buyer's money.
     pub(super) fn charges(&self, purchase: &PurchaseRecord) -> i64 {
-        self.ledger.get(purchase.id.as_str()).map_or(0, |totals| totals.authorizations.max(totals.captures))
+        self.ledger(purchase).map_or(0, |totals| totals.authorizations.max(totals.captures))
+    }
+
+    /// Whether an authorization blocks the buyer's money: it is neither captured nor voided.
+    pub(super) fn has_open_authorization(&self, purchase: &PurchaseRecord) -> bool {
+        self.ledger(purchase)
+            .is_some_and(|totals| totals.authorizations > totals.voided_authorizations + totals.captures)
     }
 
     /// Returns how often the processor took money for a purchase.
     pub(super) fn captures(&self, purchase: &PurchaseRecord) -> i64 {
-        self.ledger.get(purchase.id.as_str()).map_or(0, |totals| totals.captures)
+        self.ledger(purchase).map_or(0, |totals| totals.captures)
     }
 
     /// Returns what the processor charged and did not refund, in minor units.
     pub(super) fn net_minor(&self, purchase: &PurchaseRecord) -> i64 {
-        let totals = self.ledger.get(purchase.id.as_str());
+        let totals = self.ledger(purchase);
         totals.map_or(0, |totals| totals.captured_minor - totals.refunded_minor)
     }
 
@@ -111,7 +161,7 @@ impl<'a> View<'a> {
     pub(super) fn has_unpaid_tickets(&self, purchase: &PurchaseRecord) -> bool {
         let is_due = match purchase.status {
             PurchaseStatus::Pending => {
-                let totals = self.ledger.get(purchase.id.as_str());
+                let totals = self.ledger(purchase);
                 totals.is_some_and(|totals| totals.voided_authorizations >= totals.authorizations.max(1))
             }
             // With a reason, the shop has cancelled the tickets because they could not be paid.
@@ -178,42 +228,5 @@ impl<'a> View<'a> {
         let always_free = inventory.event.capacity - inventory.event.sold - returned;
         let refused: i64 = self.refused().filter(|&quantity| quantity <= always_free).sum();
         refused.min(always_free).max(0)
-    }
-}
-
-/// What a check has found so far.
-pub(super) struct Findings {
-    wrong: Vec<String>,
-    open: Vec<String>,
-}
-
-impl Findings {
-    /// Something is wrong.
-    pub(super) fn wrong(&mut self, what: String) {
-        self.wrong.push(what);
-    }
-
-    /// Something cannot be decided yet.
-    pub(super) fn open(&mut self, what: String) {
-        self.open.push(what);
-    }
-
-    /// Numbers of two services differ. That is wrong only if the sale is at rest.
-    pub(super) fn differ(&mut self, at_rest: bool, what: String) {
-        if at_rest { self.wrong(what) } else { self.open(format!("{what}, but the sale is not at rest")) }
-    }
-
-    /// Returns the verdict. `kept` says how the promise was kept, if nothing was found.
-    pub(super) fn verdict(self, kept: String) -> Invariant {
-        let (verdict, found) = match (self.wrong.is_empty(), self.open.is_empty()) {
-            (true, true) => return Invariant { verdict: Verdict::Pass, detail: kept },
-            (false, _) => (Verdict::Fail, self.wrong),
-            (true, false) => (Verdict::Unknown, self.open),
-        };
-        let mut detail = found.iter().take(EXAMPLES).map(String::as_str).collect::<Vec<_>>().join("; ");
-        if found.len() > EXAMPLES {
-            detail.push_str(&format!("; and {} more", found.len() - EXAMPLES));
-        }
-        Invariant { verdict, detail }
     }
 }

@@ -1,8 +1,11 @@
+mod moments;
 mod sale;
 
 use chrono::TimeDelta;
 use proptest::prelude::*;
-use ticketing_types::billing::PaymentStatus;
+use proptest::test_runner::RngSeed;
+use ticketing_types::ChargeStrategy;
+use ticketing_types::billing::{PaymentRecord, PaymentStatus};
 use ticketing_types::inventory::HoldStatus;
 
 use self::sale::{End, PRICE, add, all_mut, event_id, honest, now};
@@ -176,10 +179,10 @@ fn add_refused(records: &mut Records) {
 fn a_service_that_cannot_be_read_makes_its_promises_unknown() {
     type Lose = fn(&mut Records);
     let cases: [(&str, Lose, &[&str]); 4] = [
-        ("inventory", |b| b.inventory = None, &["I1", "I2", "I6", "I7", "I8", "I10"]),
-        ("checkout", |b| b.checkout = None, &["I2", "I3", "I4", "I6", "I7", "I10"]),
-        ("billing", |b| b.billing = None, &["I5", "I6"]),
-        ("gateway", |b| b.gateway = None, &["I3", "I4", "I5"]),
+        ("inventory", |b| b.inventory = None, &["I1", "I2", "I6", "I7", "I8", "I10", "I11"]),
+        ("checkout", |b| b.checkout = None, &["I2", "I3", "I4", "I6", "I7", "I10", "I11"]),
+        ("billing", |b| b.billing = None, &["I5", "I6", "I11"]),
+        ("gateway", |b| b.gateway = None, &["I3", "I4", "I5", "I11"]),
     ];
     for (service, lose, unknown) in cases {
         let mut records = small();
@@ -208,7 +211,7 @@ fn a_pending_purchase_is_neither_right_nor_wrong() {
     purchase.status = PurchaseStatus::Pending;
     // Completed yesterday, and about to be cancelled.
     purchase.created_at = now() - TimeDelta::days(1);
-    for name in ["I2", "I3", "I6"] {
+    for name in ["I2", "I3", "I6", "I11"] {
         assert_eq!(verdict(&records, name), Verdict::Unknown, "{name}");
     }
     assert_eq!(verdict(&records, "I1"), Verdict::Pass);
@@ -220,9 +223,46 @@ fn numbers_that_differ_while_a_sale_is_running_are_not_called_wrong() {
     // Since the purchases were read, one more seat was sold and one more is held.
     let event = &mut all_mut(&mut records).0.event;
     (event.capacity, event.held, event.sold) = (4, 1, 3);
-    for name in ["I2", "I7"] {
-        assert_eq!(verdict(&records, name), Verdict::Unknown, "{name}");
+    assert_eq!(verdict(&records, "I2"), Verdict::Unknown);
+    // But inventory reads its numbers and its holds at one moment, and has no holds for these two.
+    assert_eq!(verdict(&records, "I7"), Verdict::Fail);
+}
+
+#[test]
+fn records_without_details_are_no_evidence() {
+    type Lose = fn(&mut Records);
+    let cases: [Lose; 4] = [
+        |b| all_mut(b).0.holds[1].details = None,
+        |b| all_mut(b).1.purchases[1].details = None,
+        |b| all_mut(b).2.payments[1].details = None,
+        |b| all_mut(b).3.totals[1].entries.clear(),
+    ];
+    for lose in cases {
+        let mut records = small();
+        lose(&mut records);
+        assert_eq!(
+            (verdict(&records, "I11"), report(&records).verdict),
+            (Verdict::Unknown, Verdict::Unknown)
+        );
     }
+}
+
+#[test]
+fn a_second_row_of_a_payment_is_wrong_only_if_the_charge_strategy_promises_one() {
+    let mut records = small();
+    let payments = &mut all_mut(&mut records).2.payments;
+    let left_open =
+        PaymentRecord { status: PaymentStatus::Authorized, captured_minor: 0, ..payments[1].clone() };
+    payments.insert(0, left_open);
+    assert_eq!(verdict(&records, "I11"), Verdict::Fail);
+    all_mut(&mut records).1.purchases[1].details.as_mut().expect("details").charge_strategy =
+        ChargeStrategy::None;
+    assert_eq!(report(&records).verdict, Verdict::Pass);
+}
+
+/// The same cases in each run.
+fn seeded() -> ProptestConfig {
+    ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() }
 }
 
 fn end() -> impl Strategy<Value = End> {
@@ -235,6 +275,8 @@ fn end() -> impl Strategy<Value = End> {
 }
 
 proptest! {
+    #![proptest_config(seeded())]
+
     #[test]
     fn no_honest_sale_is_accused(
         capacity in 1_i64..50,

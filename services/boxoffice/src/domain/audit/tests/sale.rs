@@ -1,10 +1,14 @@
 //! The records of a correct sale, for tests to break.
 
-use ticketing_types::billing::{BillingRecords, PaymentRecord, PaymentStatus};
-use ticketing_types::checkout::CheckoutRecords;
-use ticketing_types::gateway::{Ledger, LedgerTotals};
-use ticketing_types::inventory::{Availability, EventView, HoldRecord, HoldStatus, InventoryRecords};
-use ticketing_types::{Buyer, Currency, Money, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::billing::{
+    AuthorizePayment, BillingRecords, Card, PaymentDetails, PaymentRecord, PaymentStatus, RefundRecord,
+};
+use ticketing_types::checkout::{CheckoutRecords, PurchaseDetails};
+use ticketing_types::gateway::{EntryKind, EntryRecord, Ledger, LedgerTotals};
+use ticketing_types::inventory::{
+    Availability, EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords,
+};
+use ticketing_types::{Buyer, ChargeStrategy, Currency, Money, PaymentKey, PurchaseId, Strategy};
 
 use super::super::*;
 
@@ -57,10 +61,12 @@ pub(super) fn empty(capacity: i64) -> Records {
             holds: vec![],
             stale_tokens_rejected: 0,
             accepted_tokens: vec![],
+            conflicts: vec![],
         }),
-        checkout: Some(CheckoutRecords { purchases: vec![] }),
-        billing: Some(BillingRecords { payments: vec![] }),
-        gateway: Some(Ledger { totals: vec![] }),
+        checkout: Some(CheckoutRecords { purchases: vec![], conflicts: vec![] }),
+        billing: Some(BillingRecords { payments: vec![], conflicts: vec![] }),
+        gateway: Some(Ledger { totals: vec![], conflicts: vec![] }),
+        is_event_missing: false,
     }
 }
 
@@ -78,9 +84,14 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         End::SoldOut => (PurchaseStatus::Rejected, Some("sold-out")),
         End::Expired => (PurchaseStatus::Rejected, Some("hold-expired")),
     };
+    let sold = matches!(end, End::Completed | End::Cancelled);
+    let buyer = Buyer::parse(format!("buyer-{n}")).expect("a buyer");
+    let price = Money::new(amount, inventory.event.price.currency()).expect("not negative");
+    let card = if matches!(end, End::Declined) { Card::CardDeclined } else { Card::CardOk };
+    let ticket_ids: Vec<_> = (0..quantity).filter(|_| sold).map(|seat| format!("t-{n}-{seat}")).collect();
     checkout.purchases.push(PurchaseRecord {
         id: id.clone(),
-        buyer: Buyer::parse(format!("buyer-{n}")).expect("a buyer"),
+        buyer: buyer.clone(),
         idempotency_key: format!("key-{n}"),
         status,
         reason: reason.map(str::to_owned),
@@ -91,11 +102,17 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         payment_key: PaymentKey::Stable,
         created_at: now(),
         updated_at: now(),
+        details: Some(PurchaseDetails {
+            card,
+            currency: (!matches!(end, End::SoldOut)).then_some(price.currency()),
+            charge_strategy: ChargeStrategy::Raft,
+            ticket_ids: ticket_ids.clone(),
+            key_owner: Some(id.to_string()),
+        }),
     });
     if matches!(end, End::SoldOut) {
         return;
     }
-    let sold = matches!(end, End::Completed | End::Cancelled);
     let hold_status = match end {
         End::Completed | End::Cancelled => HoldStatus::Confirmed,
         End::Expired => HoldStatus::Expired,
@@ -110,34 +127,69 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         expires_at: now(),
         strategy: Strategy::Raft,
         fencing_token: Some(token),
+        details: Some(HoldDetails {
+            buyer: buyer.clone(),
+            amount: price,
+            is_cancelled: matches!(end, End::Cancelled),
+            ticket_ids,
+        }),
     });
     inventory.accepted_tokens.push(token);
     if sold {
         inventory.event.available -= quantity;
         inventory.event.sold += quantity;
     }
-    let refunded_minor = if matches!(end, End::Cancelled) { amount } else { 0 };
-    let (status, captured_minor) = match end {
-        End::Completed | End::Cancelled => (PaymentStatus::Captured, amount),
-        End::Declined => (PaymentStatus::Declined, 0),
-        End::Expired | End::SoldOut => (PaymentStatus::Voided, 0),
+    let (payment, totals) = paid(&id, AuthorizePayment { buyer, amount: price, card }, end);
+    billing.payments.push(payment);
+    gateway.totals.push(totals);
+}
+
+/// The records of billing and of the ledger.
+fn paid(id: &PurchaseId, request: AuthorizePayment, end: End) -> (PaymentRecord, LedgerTotals) {
+    use EntryKind::{Authorize, Capture, Decline, Refund, Void};
+    let (status, kinds): (_, &[EntryKind]) = match end {
+        End::Completed => (PaymentStatus::Captured, &[Authorize, Capture]),
+        End::Cancelled => (PaymentStatus::Captured, &[Authorize, Capture, Refund]),
+        End::Declined => (PaymentStatus::Declined, &[Decline]),
+        End::Expired | End::SoldOut => (PaymentStatus::Voided, &[Authorize, Void]),
     };
-    billing.payments.push(PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor });
-    gateway.totals.push(LedgerTotals {
+    let count = |kind| i64::from(kinds.contains(&kind));
+    let entry_id = |kind| kinds.contains(&kind).then(|| format!("{id}-{kind:?}"));
+    let entry = |&kind: &EntryKind| EntryRecord {
+        id: entry_id(kind).expect("one of the kinds"),
+        kind,
+        amount: request.amount,
+        card: (!matches!(kind, Void | Refund)).then_some(request.card),
+        authorization_id: entry_id(Authorize).filter(|_| kind == Capture),
+    };
+    let amount_minor = request.amount.amount_minor();
+    let (captured_minor, refunded_minor) = (count(Capture) * amount_minor, count(Refund) * amount_minor);
+    let totals = LedgerTotals {
         reference: id.payment(),
-        authorizations: 1,
-        voided_authorizations: 0,
-        captures: i64::from(sold),
+        authorizations: count(Authorize),
+        voided_authorizations: count(Void),
+        captures: count(Capture),
         captured_minor,
         refunded_minor,
-    });
+        entries: kinds.iter().map(entry).collect(),
+    };
+    let refund = entry_id(Refund).map(|id| RefundRecord { entry_id: Some(id), amount: request.amount });
+    let details = PaymentDetails {
+        request: Some(request),
+        authorization_id: entry_id(Authorize),
+        refunds: refund.into_iter().collect(),
+    };
+    (
+        PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor, details: Some(details) },
+        totals,
+    )
 }
 
 pub(super) type AllRecords<'a> =
     (&'a mut InventoryRecords, &'a mut CheckoutRecords, &'a mut BillingRecords, &'a mut Ledger);
 
 pub(super) fn all_mut(records: &mut Records) -> AllRecords<'_> {
-    let Records { inventory, checkout, billing, gateway } = records;
+    let Records { inventory, checkout, billing, gateway, .. } = records;
     (
         inventory.as_mut().expect("records"),
         checkout.as_mut().expect("records"),

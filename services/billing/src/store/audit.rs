@@ -1,0 +1,123 @@
+//! What the audit reads about payments, and the comparison of billing's own tables with each other.
+//!
+//! Both queries see one moment, so a payment and its refunds fit together also while a refund is made.
+
+use std::collections::HashMap;
+
+use service_db::{Checked, with_snapshot};
+use sqlx::QueryBuilder;
+use ticketing_types::billing::{
+    AuthorizePayment, BillingRecords, PaymentDetails, PaymentRecord, RefundRecord,
+};
+use ticketing_types::{Buyer, PaymentId};
+
+use super::payments::push_ids;
+use super::{Refund, RefundStatus, Store};
+use crate::domain::payment::Payment;
+
+/// After a race, the owner in `fence` is any one of the payment's rows.
+const PAYMENTS: &str = "
+    select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
+        refunded_minor, version, claimed_until, created_at,
+        exists (select 1 from fence f where f.name = p.payment_id and (f.owner = p.attempt_id or f.owner in (
+            select other.attempt_id from payment other where other.payment_id = p.payment_id))) as has_fence
+    from payment p where true";
+
+#[derive(sqlx::FromRow)]
+struct PaymentRow {
+    #[sqlx(flatten)]
+    payment: Payment,
+    has_fence: bool,
+}
+
+#[derive(sqlx::FromRow)]
+struct RefundRow {
+    #[sqlx(flatten)]
+    refund: Refund,
+    gateway_entry_id: Option<String>,
+}
+
+impl Store {
+    /// Returns every row of these payments.
+    pub(crate) async fn audit(&self, payment_ids: &[PaymentId]) -> sqlx::Result<BillingRecords> {
+        let (payment_rows, refund_rows): (Vec<Checked<PaymentRow>>, Vec<Checked<RefundRow>>) = with_snapshot!(self.db, c => {
+            let (mut payments, mut refunds) =
+                (QueryBuilder::new(PAYMENTS), QueryBuilder::new("select * from refund where true"));
+            push_ids(&mut payments, payment_ids);
+            push_ids(&mut refunds, payment_ids);
+            let payments = payments.push(" order by attempt_id").build_query_as().fetch_all(&mut *c).await?;
+            Ok((payments, refunds.build_query_as().fetch_all(&mut *c).await?))
+        })?;
+
+        let (mut payments, mut conflicts) = (Vec::new(), Vec::new());
+        let mut refunds: HashMap<String, Vec<RefundRow>> = HashMap::new();
+        for row in refund_rows.into_iter().filter_map(|row| row.or_note("refund", &mut conflicts)) {
+            refunds.entry(row.refund.attempt_id.clone()).or_default().push(row);
+        }
+        for row in payment_rows {
+            let Some(row) = row.or_note("payment", &mut conflicts) else { continue };
+            let refunds = refunds.remove(&row.payment.attempt_id).unwrap_or_default();
+            conflicts.extend(
+                row.conflict(&refunds).map(|what| format!("the payment {} {what}", row.payment.payment_id)),
+            );
+            payments.push(record(row.payment, refunds));
+        }
+        for RefundRow { refund, .. } in refunds.into_values().flatten() {
+            conflicts.push(format!("a refund of {} belongs to no row of this payment", refund.payment_id));
+        }
+        Ok(BillingRecords { payments, conflicts })
+    }
+}
+
+impl PaymentRow {
+    fn conflict(&self, refunds: &[RefundRow]) -> Option<String> {
+        let (payment, refunds) = (&self.payment, refunds.iter().map(|row| &row.refund));
+        let accepted = refunds.clone().filter(|refund| refund.status != RefundStatus::Refused);
+        let sum =
+            accepted.clone().fold(0_i64, |sum, refund| sum.saturating_add(refund.amount.amount_minor()));
+        // A refund that was refused later may have lowered what an earlier answer called refundable.
+        let least_left = accepted.clone().map(|refund| refund.refundable_minor).min();
+        let none_refused = accepted.count() == refunds.len();
+        if !self.has_fence {
+            Some("is not the owner of its name in the table fence".to_owned())
+        } else if payment.buyer.is_some() && request(payment).is_none() {
+            Some("has no valid buyer or amount".to_owned())
+        } else if refunds.clone().any(|refund| refund.payment_id != payment.payment_id) {
+            Some("has a refund of another payment".to_owned())
+        } else if sum != payment.refunded_minor {
+            Some(format!(
+                "says that {} were refunded, but its refunds add up to {sum}",
+                payment.refunded_minor
+            ))
+        } else if none_refused && least_left.is_some_and(|left| left != payment.refundable_minor()) {
+            Some(format!(
+                "has {} left to refund, but its last refund says otherwise",
+                payment.refundable_minor()
+            ))
+        } else {
+            None
+        }
+    }
+}
+
+fn record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
+    let done = refunds.into_iter().filter(|row| row.refund.status == RefundStatus::Done);
+    let refunds =
+        done.map(|row| RefundRecord { entry_id: row.gateway_entry_id, amount: row.refund.amount }).collect();
+    PaymentRecord {
+        status: payment.status.public(),
+        captured_minor: payment.captured_minor,
+        refunded_minor: payment.refunded_minor,
+        details: Some(PaymentDetails {
+            request: request(&payment),
+            authorization_id: payment.authorization_id,
+            refunds,
+        }),
+        id: payment.payment_id,
+    }
+}
+
+/// Returns the request of a payment, unless its buyer is not valid: the front door could not read that record.
+fn request(payment: &Payment) -> Option<AuthorizePayment> {
+    payment.request().filter(|request| Buyer::parse(request.buyer.as_str()).is_ok())
+}

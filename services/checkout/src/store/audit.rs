@@ -1,0 +1,155 @@
+//! What the audit reads about the purchases of an event, and the comparison of each row with itself.
+//!
+//! A row says three times how its purchase has ended: in the saga, in the columns for queries, and in the stored answer. The
+//! buyer sees the first and the last, and the audit judges by the columns. So all three must agree.
+
+use chrono::{DateTime, Utc};
+use futures::TryStreamExt as _;
+use serde::Deserialize;
+use service_db::{Checked, with_reader};
+use ticketing_types::checkout::{
+    CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
+};
+use ticketing_types::{Buyer, Currency, EventId, Money, PurchaseId};
+
+use super::Store;
+use crate::domain::purchase::Purchase;
+use crate::domain::saga::State;
+
+/// `$2` is the line break between a buyer and a key.
+const PURCHASES: &str = "
+    select e.purchase_id, p.buyer, p.idempotency_key, p.fingerprint, p.items, p.card, p.strategy, p.charge_strategy,
+        p.payment_key, p.traceparent, p.status, p.reason, p.amount_minor, p.currency, p.saga, p.timings, p.cancel_requested,
+        p.answer_status, p.answer_body, p.claim_no, p.created_at, p.changed_at, f.owner as key_owner
+    from purchase_of_event e
+    left join purchase p on p.purchase_id = e.purchase_id
+    left join fence f on f.name = p.buyer || $2 || p.idempotency_key
+    where e.event_id = $1";
+
+/// The status of the answer to a sale.
+const SOLD: i64 = 201;
+
+/// A row of [`PURCHASES`].
+#[derive(sqlx::FromRow)]
+struct Row {
+    // A `Purchase` does not check these two texts, and the front door cannot read a record with a wrong one.
+    #[sqlx(try_from = "String")]
+    purchase_id: PurchaseId,
+    #[sqlx(try_from = "String")]
+    buyer: Buyer,
+    #[sqlx(flatten)]
+    purchase: Purchase,
+    status: PurchaseStatus,
+    reason: Option<String>,
+    amount_minor: Option<i64>,
+    currency: Option<Currency>,
+    changed_at: Option<DateTime<Utc>>,
+    key_owner: Option<String>,
+}
+
+/// The stored answer of a rejected purchase.
+#[derive(Deserialize)]
+struct Refusal {
+    r#type: String,
+    status: i64,
+    purchase_id: PurchaseId,
+}
+
+impl Store {
+    /// Returns every purchase whose cart contains the event, the oldest first.
+    pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
+        let (mut purchases, mut conflicts) = (Vec::new(), Vec::new());
+        // Row by row, because a row with its answer is several times as large as its record.
+        with_reader!(self.db, c => {
+            let mut rows = sqlx::query_as::<_, Checked<Row>>(PURCHASES).bind(event_id).bind("\n").fetch(c);
+            while let Some(row) = rows.try_next().await? {
+                let Some(row) = row.or_note("purchase", &mut conflicts) else { continue };
+                conflicts.extend(row.conflict(event_id).map(|what| format!("{} {what}", row.purchase_id)));
+                purchases.push(row.into_record(event_id));
+            }
+            Ok(())
+        })?;
+        purchases.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
+        Ok(CheckoutRecords { purchases, conflicts })
+    }
+}
+
+impl Row {
+    fn conflict(&self, event_id: &EventId) -> Option<&'static str> {
+        let Purchase { order, saga, .. } = &self.purchase;
+        let status = if saga.is_over() { saga.status() } else { PurchaseStatus::Pending };
+        let amount = saga.amount();
+        if order.items.lines().iter().all(|line| line.event_id != *event_id) {
+            Some("is listed for this event, but its cart does not have it")
+        } else if !order.fits_fingerprint() {
+            Some("has a fingerprint that is not that of its buyer, cart and card")
+        } else if self.status != status || saga.state() == State::Busy {
+            Some("has one status in its row, and another in its saga")
+        } else if status == PurchaseStatus::Pending {
+            // A driver that gives up saves only the saga.
+            None
+        } else if self.reason.as_ref() != saga.rejection().map(|why| &why.slug) {
+            Some("has one reason in its row, and another in its saga")
+        } else if (self.amount_minor, self.currency)
+            != (amount.map(Money::amount_minor), amount.map(Money::currency))
+        {
+            Some("has one price in its row, and another in its saga")
+        } else if self.purchase.cancel_requested && status != PurchaseStatus::Completed {
+            Some("has ended, but its row still asks to cancel it")
+        } else if !self.fits_answer() {
+            Some("has ended in another way than its stored answer says")
+        } else {
+            None
+        }
+    }
+
+    fn fits_answer(&self) -> bool {
+        let Purchase { id, order, terms, saga, answer_status, answer_body, .. } = &self.purchase;
+        let body = answer_body.as_deref().unwrap_or_default();
+        if self.status == PurchaseStatus::Rejected {
+            return serde_json::from_str(body).is_ok_and(|refusal: Refusal| {
+                // A reason that buyers do not know is answered as `purchase-refused`.
+                let slug = refusal.r#type.strip_prefix("/problems/");
+                (slug == self.reason.as_deref() || slug == Some("purchase-refused"))
+                    && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
+            });
+        }
+        // The first answer stays, also after a cancellation. Some answers lack the amount or the charge strategy.
+        *answer_status == Some(SOLD)
+            && serde_json::from_str(body).is_ok_and(|sold: PurchaseView| {
+                (&sold.id, sold.status, &sold.buyer) == (id, PurchaseStatus::Completed, &order.buyer)
+                    && (&sold.items, sold.tickets.as_slice()) == (&order.items, saga.tickets())
+                    && sold.amount.is_none_or(|amount| Some(amount) == saga.amount())
+                    && sold.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy)
+            })
+    }
+
+    fn into_record(self, event_id: &EventId) -> PurchaseRecord {
+        let Purchase { order, terms, saga, created_at, .. } = self.purchase;
+        let wanted = order.items.by_event();
+        let tickets = saga.tickets().iter().filter(|ticket| ticket.event_id == *event_id);
+        let mut ticket_ids: Vec<_> = tickets.map(|ticket| ticket.id.as_str().to_owned()).collect();
+        ticket_ids.sort_unstable();
+        PurchaseRecord {
+            id: self.purchase_id,
+            buyer: self.buyer,
+            idempotency_key: order.idempotency_key,
+            status: self.status,
+            reason: self.reason,
+            amount_minor: self.amount_minor,
+            quantity: wanted.get(event_id).copied().unwrap_or(0).into(),
+            quantity_all: wanted.values().sum::<u32>().into(),
+            strategy: terms.strategy,
+            payment_key: terms.payment_key,
+            created_at,
+            updated_at: self.changed_at.unwrap_or(created_at),
+            details: Some(PurchaseDetails {
+                card: order.card,
+                currency: self.currency,
+                charge_strategy: terms.charge_strategy,
+                ticket_ids,
+                key_owner: self.key_owner,
+            }),
+        }
+    }
+}

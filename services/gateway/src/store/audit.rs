@@ -1,0 +1,51 @@
+//! What the audit reads about references: their sums, their entries, and whether an entry is missing.
+
+use std::collections::BTreeMap;
+
+use service_db::{Checked, with_reader};
+use sqlx::QueryBuilder;
+use ticketing_types::{PaymentId, gateway};
+
+use super::{Ledger, LineRow};
+use crate::domain::history::{History, Line};
+
+const ENTRIES: &str = "
+    select reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at from entry";
+
+#[derive(sqlx::FromRow)]
+struct Numbered {
+    number: i64,
+    #[sqlx(flatten, try_from = "LineRow")]
+    line: Line,
+}
+
+impl Ledger {
+    /// Returns the sums and the entries of these references, without those that are unknown.
+    pub(crate) async fn lookup(&self, references: &[PaymentId]) -> sqlx::Result<gateway::Ledger> {
+        let rows: Vec<Checked<Numbered>> = with_reader!(self.db, c => {
+            // Never an empty list, which is not SQL.
+            let mut sql = QueryBuilder::new(ENTRIES);
+            sql.push(" where reference in (''");
+            for reference in references {
+                sql.push(", ").push_bind(reference.as_str());
+            }
+            sql.push(") order by reference, number").build_query_as().fetch_all(c).await
+        })?;
+        let (mut histories, mut conflicts) = (BTreeMap::<_, History>::new(), Vec::new());
+        for row in rows {
+            let Some(Numbered { number, line }) = row.or_note("entry", &mut conflicts) else { continue };
+            let lines = &mut histories.entry(line.reference.clone()).or_default().lines;
+            // The next entry gets the count as its number. With a gap, that number may be taken for ever.
+            if usize::try_from(number) != Ok(lines.len()) {
+                conflicts.push(format!(
+                    "{} has the entry {number} where {} is expected",
+                    line.reference,
+                    lines.len()
+                ));
+            }
+            lines.push(line);
+        }
+        let totals = histories.into_iter().map(|(reference, history)| history.totals(reference)).collect();
+        Ok(gateway::Ledger { totals, conflicts })
+    }
+}

@@ -1,0 +1,146 @@
+//! What the audit reads about an event, and the comparison of inventory's own tables with each other.
+//!
+//! All queries see one moment, so their results fit together also during a sale.
+
+use std::collections::HashSet;
+
+use chrono::{DateTime, Utc};
+use service_db::{Checked, with_snapshot};
+use sqlx::AssertSqlSafe;
+use ticketing_types::inventory::{EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords};
+use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
+
+use super::events::EVENT;
+use super::{Store, now};
+
+/// The holds of the event `$1`, each with its seats and tickets of this event, and with what its whole cart costs.
+pub(super) const HOLDS: &str = "
+    select i.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.buyer, h.amount_minor, h.currency,
+        h.cancelled_at, i.quantity,
+        (select string_agg(t.ticket_id, ' ') from ticket t where t.hold_id = i.hold_id and t.event_id = $1) as ticket_ids,
+        (select cast(sum(l.quantity * e.amount_minor) as bigint) from hold_item l cross join event e
+          where l.hold_id = i.hold_id and e.event_id = l.event_id and e.currency = h.currency) as price_minor
+    from (select hold_id, cast(sum(quantity) as bigint) as quantity from hold_item where event_id = $1 group by hold_id) i
+    left join hold h on h.hold_id = i.hold_id
+    order by h.created_at, i.hold_id";
+const TICKETS_WITHOUT_HOLD: &str = "
+    select distinct t.hold_id from ticket t
+    where t.event_id = $1 and not exists (select 1 from hold_item i where i.hold_id = t.hold_id and i.event_id = $1)";
+const ACCEPTED: &str =
+    "select version, fencing_token from accepted_token where event_id = $1 order by version";
+const COUNTERS: &str = "
+    select e.version, e.fencing_token, coalesce(r.refused, 0)
+    from event e left join refused_token r on r.event_id = e.event_id where e.event_id = $1";
+
+/// A row of [`HOLDS`].
+#[derive(sqlx::FromRow)]
+struct HoldRow {
+    #[sqlx(try_from = "String")]
+    hold_id: HoldId,
+    status: HoldStatus,
+    expires_at: DateTime<Utc>,
+    strategy: Strategy,
+    fencing_token: Option<i64>,
+    #[sqlx(try_from = "String")]
+    buyer: Buyer,
+    #[sqlx(flatten)]
+    amount: Money,
+    cancelled_at: Option<DateTime<Utc>>,
+    quantity: i64,
+    ticket_ids: Option<String>,
+    price_minor: Option<i64>,
+}
+
+impl Store {
+    /// Returns everything that is stored about an event.
+    pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
+        let mut conflicts = Vec::new();
+        with_snapshot!(self.db, c => {
+            let event: Option<Checked<EventView>> = sqlx::query_as(EVENT).bind(id).fetch_optional(&mut *c).await?;
+            let Some(event) = event else { return Ok(None) };
+            let event = match event.or_note("event", &mut conflicts) {
+                Some(event) => event,
+                None => sqlx::query_as(numbers_of_event()).bind(id).bind(now()).fetch_one(&mut *c).await?,
+            };
+
+            let (version, token, stale_tokens_rejected) = sqlx::query_as(COUNTERS).bind(id).fetch_one(&mut *c).await?;
+            let accepted: Vec<(i64, i64)> = sqlx::query_as(ACCEPTED).bind(id).fetch_all(&mut *c).await?;
+            conflicts.extend(conflict_of_event((version, token), &accepted));
+            let accepted_tokens: Vec<i64> = accepted.into_iter().map(|(_, token)| token).collect();
+
+            let rows = sqlx::query_as(HOLDS).bind(id).fetch_all(&mut *c).await?;
+            let holds = holds(rows, &accepted_tokens, &mut conflicts);
+            if holds.iter().map(|hold| hold.tickets).sum::<i64>() != event.sold {
+                let ids: Vec<String> = sqlx::query_scalar(TICKETS_WITHOUT_HOLD).bind(id).fetch_all(&mut *c).await?;
+                conflicts.extend(ids.iter().map(|id| format!("{id} has a ticket, but no seat in the table hold_item")));
+            }
+            Ok(Some(InventoryRecords { event, holds, stale_tokens_rejected, accepted_tokens, conflicts }))
+        })
+    }
+}
+
+/// Returns [`EVENT`] with stand-ins for the two texts that can be damaged, so that the audit still gets the numbers.
+fn numbers_of_event() -> AssertSqlSafe<String> {
+    AssertSqlSafe(format!(
+        "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, available, held, sold, oversold,
+            availability, $2 as created_at from ({EVENT}) as damaged"
+    ))
+}
+
+/// With a lower token the row would accept a paused holder. With a lower version no write with a token could be saved.
+fn conflict_of_event((version, token): (i64, i64), accepted: &[(i64, i64)]) -> Option<String> {
+    let (newer_version, newer_token) = accepted.iter().find(|write| write.0 > version || write.1 > token)?;
+    Some(format!(
+        "the event has version {version} and token {token}, but accepted_token has version {newer_version} and token {newer_token}"
+    ))
+}
+
+fn holds(rows: Vec<Checked<HoldRow>>, accepted: &[i64], conflicts: &mut Vec<String>) -> Vec<HoldRecord> {
+    let accepted: HashSet<i64> = accepted.iter().copied().collect();
+    let mut holds = Vec::with_capacity(rows.len());
+    for row in rows {
+        let Some(row) = row.or_note("hold", conflicts) else { continue };
+        conflicts.extend(row.conflict(&accepted).map(|what| format!("the hold {} {what}", row.hold_id)));
+        holds.push(row.into_record());
+    }
+    holds
+}
+
+impl HoldRow {
+    fn conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
+        let is_fenced = matches!(self.strategy, Strategy::Raft | Strategy::RaftGlobal);
+        if self.status == HoldStatus::Closed {
+            Some("was closed before it was placed, but has seats".to_owned())
+        } else if self.price_minor != Some(self.amount.amount_minor()) {
+            Some(format!("costs {}, which is not the price that its events have", self.amount))
+        } else if is_fenced && !self.fencing_token.is_some_and(|token| accepted.contains(&token)) {
+            Some("was written with a fencing token that accepted_token does not have".to_owned())
+        } else {
+            None
+        }
+    }
+
+    fn into_record(self) -> HoldRecord {
+        let Self { hold_id: id, status, quantity, expires_at, strategy, fencing_token, .. } = self;
+        let mut ticket_ids: Vec<_> =
+            self.ticket_ids.iter().flat_map(|ids| ids.split(' ')).map(str::to_owned).collect();
+        ticket_ids.sort_unstable();
+        let tickets = ticket_ids.len() as i64;
+        let details = HoldDetails {
+            buyer: self.buyer,
+            amount: self.amount,
+            is_cancelled: self.cancelled_at.is_some(),
+            ticket_ids,
+        };
+        HoldRecord {
+            id,
+            status,
+            quantity,
+            tickets,
+            expires_at,
+            strategy,
+            fencing_token,
+            details: Some(details),
+        }
+    }
+}

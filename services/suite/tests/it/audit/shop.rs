@@ -1,0 +1,186 @@
+//! A shop with one purchase of each kind. Its workers run once an hour, so an edit of a database stays as it is.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use guard::{ChargeArgs, GuardArgs};
+use lock_node::{Node, NodeConfig};
+use reqwest::Method;
+use serde_json::json;
+use service_kit::args::defaults;
+use service_kit::{LockArgs, Running, ServiceArgs};
+use testkit::{TestDb, eventually, wait_ready};
+use ticketing_types::audit::{AuditReport, Verdict};
+use tokio_util::sync::CancellationToken;
+
+use super::tables::Database;
+use crate::support::door::{assert_kept, send};
+use crate::support::{Door, free_ports};
+
+const HOUR: Duration = Duration::from_secs(3600);
+const WITHIN: Duration = Duration::from_secs(60);
+const EVENTS: [&str; 2] = ["gala", "ball"];
+
+pub(super) struct QuietShop<'a> {
+    /// The id of each buyer's purchase. A buyer is named after how the purchase has ended.
+    pub(super) purchases: BTreeMap<&'static str, String>,
+    db: &'a TestDb,
+    door: Door,
+    services: Vec<Running>,
+    shutdown: CancellationToken,
+    node: Node,
+    _node_dir: tempfile::TempDir,
+}
+
+impl<'a> QuietShop<'a> {
+    pub(super) async fn after_sale(db: &'a TestDb) -> Self {
+        let mut shop = Self::start(db).await;
+        let gala = shop.door.event_with("gala", json!({"max_per_buyer": 2})).await;
+        let ball =
+            shop.door.event_with("ball", json!({"price": {"amount_minor": 700, "currency": "EUR"}})).await;
+
+        shop.buy("completed", "card_ok", &[("gala", 2)], None).await;
+        shop.buy("two-events", "card_flaky", &[("gala", 1), ("ball", 1)], None).await;
+        shop.buy("declined", "card_declined", &[("gala", 1)], None).await;
+        shop.buy("refunded", "card_ok", &[("gala", 1)], None).await;
+        shop.cancel("refunded", "cancelled").await;
+        // With a fault, the request itself captures the money, and needs no worker when that is refused.
+        shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
+        // This one never gets beyond its authorization.
+        shop.buy("voided", "card_ok", &[("gala", 1)], Some("checkout.after-authorize=error=503")).await;
+        shop.cancel("voided", "rejected").await;
+
+        let audit = shop.door.at_rest(&gala, WITHIN).await;
+        assert_kept(&audit);
+        assert_eq!((audit.purchases.completed, audit.purchases.declined, audit.purchases.other), (2, 1, 3));
+        assert_kept(&shop.door.at_rest(&ball, WITHIN).await);
+        shop
+    }
+
+    pub(super) async fn database(&self, service: &str) -> Database {
+        Database::open(&self.db.url_for(service)).await
+    }
+
+    /// Audits the events until one does not pass. Returns its verdict, and what it has found.
+    pub(super) async fn verdict(&self, new_event: Option<&str>) -> (Verdict, String) {
+        for event in EVENTS.into_iter().chain(new_event) {
+            let audit: AuditReport =
+                serde_json::from_value(self.door.get(&format!("/v1/audit/{event}")).await.is(200).body)
+                    .unwrap();
+            if audit.verdict != Verdict::Pass {
+                let found = audit.invariants.values().filter(|invariant| invariant.verdict == audit.verdict);
+                return (
+                    audit.verdict,
+                    found.map(|invariant| invariant.detail.as_str()).collect::<Vec<_>>().join("; "),
+                );
+            }
+        }
+        (Verdict::Pass, String::new())
+    }
+
+    /// Whether the findings name a purchase that the row belongs to, if there is one. An edit may have changed the last
+    /// character of its id.
+    pub(super) fn is_named(&self, row: &str, findings: &str) -> bool {
+        let owner = self.purchases.values().find(|id| row.contains(*id));
+        owner.is_none_or(|id| findings.contains(&id[30..35]))
+    }
+
+    pub(super) async fn stop(self) {
+        self.shutdown.cancel();
+        for service in self.services {
+            service.join().await.unwrap();
+        }
+        self.node.shutdown().await;
+    }
+
+    async fn start(db: &'a TestDb) -> Self {
+        let (ports, shutdown, node_dir) =
+            (free_ports(), CancellationToken::new(), tempfile::tempdir().unwrap());
+        let node = Node::start(NodeConfig::alone(node_dir.path().join("node"))).await.unwrap();
+        let cluster = LockArgs { lock_urls: vec![node.client_url().to_owned()], lock_token: None };
+        let locks = ChargeArgs { cluster: cluster.clone(), ..defaults() };
+        let on = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
+        let url = |port| format!("http://{}", on(port));
+        let service = |name: &str, port| ServiceArgs {
+            listen: on(port),
+            enable_faults: true,
+            ..ServiceArgs::new(name.to_owned(), db.url_for(name))
+        };
+        let gateway = card_gateway::Config { service: service("gateway", ports.gateway), ..defaults() };
+        let inventory = inventory::Config {
+            service: service("inventory", ports.inventory[0]),
+            guard: GuardArgs { cluster: cluster.clone(), ..defaults() },
+            expiry_every: HOUR,
+            ..defaults()
+        };
+        let billing = billing::Config {
+            service: service("billing", ports.billing[0]),
+            locks: locks.clone(),
+            gateway_urls: vec![url(ports.gateway)],
+            settle_every: HOUR,
+            ..defaults()
+        };
+        let checkout = checkout::Config {
+            service: service("checkout", ports.checkout[0]),
+            locks,
+            inventory_urls: vec![url(ports.inventory[0])],
+            billing_urls: vec![url(ports.billing[0])],
+            budget: Duration::from_secs(3),
+            recovery_every: HOUR,
+            ..defaults()
+        };
+        let front_door = boxoffice::Config {
+            listen: on(ports.front_door),
+            checkout_urls: vec![url(ports.checkout[0])],
+            inventory_urls: vec![url(ports.inventory[0])],
+            billing_urls: vec![url(ports.billing[0])],
+            gateway_url: url(ports.gateway),
+            cluster,
+            ..defaults()
+        };
+        let services = vec![
+            card_gateway::start(gateway, shutdown.clone()).await.unwrap(),
+            inventory::start(inventory, shutdown.clone()).await.unwrap(),
+            billing::start(billing, shutdown.clone()).await.unwrap(),
+            checkout::start(checkout, shutdown.clone()).await.unwrap(),
+            boxoffice::start(front_door, shutdown.clone()).await.unwrap(),
+        ];
+        for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
+            wait_ready(WITHIN, &url(port)).await;
+        }
+        Self {
+            purchases: BTreeMap::new(),
+            db,
+            door: Door::at(&ports),
+            services,
+            shutdown,
+            node,
+            _node_dir: node_dir,
+        }
+    }
+
+    /// Buys, and waits until no driver works on the purchase.
+    async fn buy(&mut self, buyer: &'static str, card: &str, items: &[(&str, u32)], fault: Option<&str>) {
+        let items: Vec<_> =
+            items.iter().map(|(event, seats)| json!({"event_id": event, "quantity": seats})).collect();
+        let request = self.door.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
+        let answer =
+            send(fault.into_iter().fold(request, |request, fault| request.header("fault", fault))).await;
+        let id = answer.body["id"].as_str().or(answer.body["purchase_id"].as_str());
+        self.purchases.insert(buyer, id.unwrap_or_else(|| panic!("{buyer}: {}", answer.body)).to_owned());
+        self.wait_for(buyer, "claimed_by is null").await;
+    }
+
+    async fn cancel(&self, buyer: &str, status: &str) {
+        let path = format!("/v1/purchases/{}/cancel", self.purchases[buyer]);
+        send(self.door.request(Method::POST, &path)).await;
+        self.wait_for(buyer, &format!("status = '{status}'")).await;
+    }
+
+    async fn wait_for(&self, buyer: &str, condition: &str) {
+        let sql = format!("select purchase_id from purchase where buyer = '{buyer}' and {condition}");
+        let mut connection = super::tables::Connection::open(&self.db.url_for("checkout")).await;
+        eventually(WITHIN, &sql, async || connection.texts(&sql).await.pop()).await;
+    }
+}

@@ -1,0 +1,62 @@
+//! Audits while buyers buy and cancel. The services are read one after the other, so their records are of different moments.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use futures::future::join_all;
+use reqwest::Method;
+use serde_json::json;
+use testkit::TestDb;
+use ticketing_types::EventId;
+use ticketing_types::audit::Verdict;
+use tokio::sync::Notify;
+
+use crate::support::door::{assert_kept, send};
+use crate::support::{AllInOne, Door};
+
+const AUDITS: usize = 200;
+
+testkit::for_each_engine! {
+    async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
+        let suite = match db.url().starts_with("sqlite") {
+            true => AllInOne::on_sqlite().await,
+            false => AllInOne::in_database(db).await,
+        };
+        let (door, gala) = (&suite.door, suite.door.event("gala", 10_000).await);
+        // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
+        let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
+        let buyer = async |name: &str, cards: &[&str]| {
+            for (number, card) in cards.iter().cycle().enumerate().take_while(|_| audits_left.get() > 0) {
+                audit_begins.notified().await;
+                let Some(id) = buy(door, &gala, &format!("{name}-{number}"), card).await else { continue };
+                if number % 2 == 0 && audits_left.get() > 0 {
+                    audit_begins.notified().await;
+                    send(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
+                }
+            }
+        };
+        let audits = async {
+            while audits_left.get() > 0 {
+                audits_left.set(audits_left.get() - 1);
+                audit_begins.notify_waiters();
+                let audit = door.shop.audit(&gala).await.unwrap();
+                assert_ne!(audit.verdict, Verdict::Fail, "{audit:#?}");
+            }
+        };
+        let buyers = join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
+        tokio::join!(buyers, audits);
+
+        let audit = door.at_rest(&gala, Duration::from_secs(60)).await;
+        assert_kept(&audit);
+        assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
+        println!("{AUDITS} audits during {:?}", audit.purchases);
+        suite.stop().await;
+    }
+}
+
+/// Returns the id of the purchase if it is completed.
+async fn buy(door: &Door, event: &EventId, buyer: &str, card: &str) -> Option<String> {
+    let order = json!({"buyer": buyer, "items": [{"event_id": event, "quantity": 1}], "card": card});
+    let answer = send(door.purchase("key", &order)).await;
+    answer.body["id"].as_str().filter(|_| answer.status == 201).map(str::to_owned)
+}
