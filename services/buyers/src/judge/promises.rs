@@ -38,7 +38,7 @@ impl Subject {
     pub fn of(check: &str) -> Self {
         match check {
             "I1" | "I2" | "I7" | "I8" | "I10" => Self::Seats,
-            "I3" | "I4" | "I5" => Self::Money,
+            "I3" | "I4" | "I5" | "I11" => Self::Money,
             _ => Self::Both,
         }
     }

@@ -260,6 +260,7 @@ fn the_strategy_answers_for_the_seats_and_the_charge_strategy_for_the_money() {
     for (seats, money, broken, verdict) in [
         (Strategy::None, ChargeStrategy::Raft, "I2", RaceReproduced),
         (Strategy::None, ChargeStrategy::Raft, "I4", Fail),
+        (Strategy::None, ChargeStrategy::Raft, "I11", Fail),
         (Strategy::Raft, ChargeStrategy::None, "I2", Fail),
         (Strategy::Raft, ChargeStrategy::None, "I4", RaceReproduced),
     ] {
