@@ -1,6 +1,6 @@
 //! Reads what the four services have stored about an event. `domain/audit` judges it.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -42,7 +42,13 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
     let checkout = purchases(checkout, event_id).await;
     let stored = || checkout.iter().flat_map(|records| &records.purchases);
-    let inventory: Option<InventoryRecords> = match call(inventory.get(path(event_id))).await {
+    let ids: Vec<PaymentId> = stored().map(|purchase| purchase.id.payment()).collect();
+    let (inventory, mut payments, mut ledger) = tokio::join!(
+        call::<InventoryRecords>(inventory.get(path(event_id))),
+        look_up(&ids, payments_of(billing)),
+        look_up(&ids, ledger_of(gateway)),
+    );
+    let inventory = match inventory {
         Err(CallError::Refused { problem, .. }) if problem.status == StatusCode::NOT_FOUND => {
             // A purchase gets its price when inventory holds its seats. Then the event has existed.
             return match stored().any(|purchase| purchase.amount_minor.is_some()) {
@@ -52,23 +58,39 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
         }
         result => readable(result),
     };
-    // The holds as well: a hold without a purchase may have been paid, too. The ids are the same.
+
+    // A hold without a purchase may have been paid, too. The ids are the same.
+    let known: HashSet<&str> = ids.iter().map(PaymentId::as_str).collect();
     let holds = inventory.iter().flat_map(|records| &records.holds).map(|hold| hold.id.as_str());
-    let ids: BTreeSet<&str> = stored().map(|purchase| purchase.id.as_str()).chain(holds).collect();
-    let ids: Vec<PaymentId> = ids.into_iter().filter_map(|id| PaymentId::parse(id).ok()).collect();
-    let (billing, gateway) = tokio::join!(
-        in_parts(&ids, |payment_ids| billing.post("/v1/audit-records").json(&PaymentIds { payment_ids })),
-        in_parts(&ids, |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })),
-    );
-    let billing = billing.map(|parts: Vec<BillingRecords>| {
+    let others: Vec<_> =
+        holds.filter(|id| !known.contains(id)).filter_map(|id| PaymentId::parse(id).ok()).collect();
+    if !others.is_empty() {
+        let more = tokio::join!(look_up(&others, payments_of(billing)), look_up(&others, ledger_of(gateway)));
+        (payments, ledger) = (both(payments, more.0), both(ledger, more.1));
+    }
+
+    let billing = payments.map(|parts: Vec<BillingRecords>| {
         let (payments, conflicts) = joined(parts.into_iter().map(|part| (part.payments, part.conflicts)));
         BillingRecords { payments, conflicts }
     });
-    let gateway = gateway.map(|parts: Vec<Ledger>| {
+    let gateway = ledger.map(|parts: Vec<Ledger>| {
         let (totals, conflicts) = joined(parts.into_iter().map(|part| (part.totals, part.conflicts)));
         Ledger { totals, conflicts }
     });
     Ok(Records { inventory, checkout, billing, gateway, is_event_missing: false })
+}
+
+fn payments_of<'p>(billing: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
+    |payment_ids| billing.post("/v1/audit-records").json(&PaymentIds { payment_ids })
+}
+
+fn ledger_of<'p>(gateway: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
+    |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })
+}
+
+/// Returns the answers of two lookups, if both could be read.
+fn both<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Vec<T>> {
+    Some(first?.into_iter().chain(second?).collect())
 }
 
 async fn purchases(checkout: &Peer, event_id: &EventId) -> Option<CheckoutRecords> {
@@ -86,7 +108,7 @@ fn joined<T>(parts: impl Iterator<Item = (Vec<T>, Vec<String>)>) -> (Vec<T>, Vec
 }
 
 /// Looks all ids up. Makes one call even without ids, to find out whether the service can be read.
-async fn in_parts<'p, T: DeserializeOwned>(
+async fn look_up<'p, T: DeserializeOwned>(
     ids: &[PaymentId],
     lookup: impl Fn(Vec<PaymentId>) -> Call<'p>,
 ) -> Option<Vec<T>> {

@@ -27,6 +27,8 @@ use crate::{migrate, pool::Pool, tx::SqliteTx, writer::Writer};
 
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row wakes the thread.
+const ROWS_AHEAD: usize = 4096;
 /// Each connection is a thread.
 const READERS_MAX: u32 = 4;
 
@@ -62,7 +64,7 @@ impl SqliteDb {
 
         let writer = writer_of(&path, options.clone())?;
         // Not `read_only`: such a connection cannot recover a log that a killed process left behind.
-        let readers = Pool::new(options.pragma("query_only", "on"), READERS_MAX);
+        let readers = Pool::new(options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD), READERS_MAX);
         Ok(Self { readers, writer: Mutex::new(Some(writer)) })
     }
 

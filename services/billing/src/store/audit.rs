@@ -15,13 +15,13 @@ use super::payments::push_ids;
 use super::{Refund, RefundStatus, Store};
 use crate::domain::payment::Payment;
 
-/// After a race, the owner in `fence` is any one of the payment's rows.
 const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
         refunded_minor, version, claimed_until, created_at,
-        exists (select 1 from fence f where f.name = p.payment_id and (f.owner = p.attempt_id or f.owner in (
-            select other.attempt_id from payment other where other.payment_id = p.payment_id))) as has_fence
-    from payment p where true";
+        -- After a race, the owner is any one of the payment's rows.
+        case when f.owner = p.attempt_id then true
+             else exists (select 1 from payment o where o.attempt_id = f.owner and o.payment_id = p.payment_id) end as has_fence
+    from payment p left join fence f on f.name = p.payment_id where true";
 
 #[derive(sqlx::FromRow)]
 struct PaymentRow {
@@ -45,7 +45,7 @@ impl Store {
                 (QueryBuilder::new(PAYMENTS), QueryBuilder::new("select * from refund where true"));
             push_ids(&mut payments, payment_ids);
             push_ids(&mut refunds, payment_ids);
-            let payments = payments.push(" order by attempt_id").build_query_as().fetch_all(&mut *c).await?;
+            let payments = payments.build_query_as().fetch_all(&mut *c).await?;
             Ok((payments, refunds.build_query_as().fetch_all(&mut *c).await?))
         })?;
 
@@ -54,8 +54,10 @@ impl Store {
         for row in refund_rows.into_iter().filter_map(|row| row.or_note("refund", &mut conflicts)) {
             refunds.entry(row.refund.attempt_id.clone()).or_default().push(row);
         }
-        for row in payment_rows {
-            let Some(row) = row.or_note("payment", &mut conflicts) else { continue };
+        let mut rows: Vec<_> =
+            payment_rows.into_iter().filter_map(|row| row.or_note("payment", &mut conflicts)).collect();
+        rows.sort_by(|one, other| one.payment.attempt_id.cmp(&other.payment.attempt_id));
+        for row in rows {
             let refunds = refunds.remove(&row.payment.attempt_id).unwrap_or_default();
             conflicts.extend(
                 row.conflict(&refunds).map(|what| format!("the payment {} {what}", row.payment.payment_id)),

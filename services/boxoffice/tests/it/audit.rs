@@ -64,6 +64,9 @@ fn billing() -> Stub {
 
 fn gateway(captures: i64) -> Stub {
     let answer = async move |Json(lookup): Json<Value>| {
+        if lookup["references"] == json!([]) {
+            return Json(json!({"totals": []}));
+        }
         assert_eq!(lookup["references"], json!(["p-1"]), "a purchase and its hold are asked for once");
         let entries = json!([{"id": "e-1", "kind": "authorize", "amount": price(), "card": "card_ok"},
             {"id": "e-2", "kind": "capture", "amount": price(), "card": "card_ok", "authorization_id": "e-1"}]);

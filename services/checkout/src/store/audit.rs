@@ -7,10 +7,11 @@ use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
 use service_db::{Checked, with_reader};
+use sqlx::FromRow as _;
 use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
 };
-use ticketing_types::{Buyer, Currency, EventId, Money, PurchaseId};
+use ticketing_types::{Buyer, Currency, EventId, Line, Money, PurchaseId};
 
 use super::Store;
 use crate::domain::purchase::Purchase;
@@ -25,6 +26,10 @@ const PURCHASES: &str = "
     left join purchase p on p.purchase_id = e.purchase_id
     left join fence f on f.name = p.buyer || $2 || p.idempotency_key
     where e.event_id = $1";
+
+/// Not all, because a row with its answer is several times as large as its record. Not one, because taking a row can wake
+/// the database's thread.
+const ROWS_AT_ONCE: usize = 1000;
 
 /// The status of the answer to a sale.
 const SOLD: i64 = 201;
@@ -59,13 +64,16 @@ impl Store {
     /// Returns every purchase whose cart contains the event, the oldest first.
     pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
         let (mut purchases, mut conflicts) = (Vec::new(), Vec::new());
-        // Row by row, because a row with its answer is several times as large as its record.
         with_reader!(self.db, c => {
-            let mut rows = sqlx::query_as::<_, Checked<Row>>(PURCHASES).bind(event_id).bind("\n").fetch(c);
-            while let Some(row) = rows.try_next().await? {
-                let Some(row) = row.or_note("purchase", &mut conflicts) else { continue };
-                conflicts.extend(row.conflict(event_id).map(|what| format!("{} {what}", row.purchase_id)));
-                purchases.push(row.into_record(event_id));
+            let mut chunks = sqlx::query(PURCHASES).bind(event_id).bind("\n").fetch(c).try_chunks(ROWS_AT_ONCE);
+            while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
+                for row in &rows {
+                    let Some(row) = Checked::<Row>::from_row(row)?.or_note("purchase", &mut conflicts) else { continue };
+                    if let Some(conflict) = row.conflict(event_id) {
+                        conflicts.push(format!("the purchase {} {conflict}", row.purchase_id));
+                    }
+                    purchases.push(row.into_record(event_id));
+                }
             }
             Ok(())
         })?;
@@ -126,7 +134,8 @@ impl Row {
 
     fn into_record(self, event_id: &EventId) -> PurchaseRecord {
         let Purchase { order, terms, saga, created_at, .. } = self.purchase;
-        let wanted = order.items.by_event();
+        let seats = |line: &Line| i64::from(line.quantity.get());
+        let lines = order.items.lines().iter();
         let tickets = saga.tickets().iter().filter(|ticket| ticket.event_id == *event_id);
         let mut ticket_ids: Vec<_> = tickets.map(|ticket| ticket.id.as_str().to_owned()).collect();
         ticket_ids.sort_unstable();
@@ -137,8 +146,8 @@ impl Row {
             status: self.status,
             reason: self.reason,
             amount_minor: self.amount_minor,
-            quantity: wanted.get(event_id).copied().unwrap_or(0).into(),
-            quantity_all: wanted.values().sum::<u32>().into(),
+            quantity: lines.clone().filter(|line| line.event_id == *event_id).map(seats).sum(),
+            quantity_all: lines.map(seats).sum(),
             strategy: terms.strategy,
             payment_key: terms.payment_key,
             created_at,

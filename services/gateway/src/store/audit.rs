@@ -1,7 +1,5 @@
 //! What the audit reads about references: their sums, their entries, and whether an entry is missing.
 
-use std::collections::BTreeMap;
-
 use service_db::{Checked, with_reader};
 use sqlx::QueryBuilder;
 use ticketing_types::{PaymentId, gateway};
@@ -31,10 +29,13 @@ impl Ledger {
             }
             sql.push(") order by reference, number").build_query_as().fetch_all(c).await
         })?;
-        let (mut histories, mut conflicts) = (BTreeMap::<_, History>::new(), Vec::new());
+        let (mut histories, mut conflicts) = (Vec::<(PaymentId, History)>::new(), Vec::new());
         for row in rows {
             let Some(Numbered { number, line }) = row.or_note("entry", &mut conflicts) else { continue };
-            let lines = &mut histories.entry(line.reference.clone()).or_default().lines;
+            if histories.last().is_none_or(|(reference, _)| *reference != line.reference) {
+                histories.push((line.reference.clone(), History::default()));
+            }
+            let Some((_, History { lines })) = histories.last_mut() else { continue };
             // The next entry gets the count as its number. With a gap, that number may be taken for ever.
             if usize::try_from(number) != Ok(lines.len()) {
                 conflicts.push(format!(

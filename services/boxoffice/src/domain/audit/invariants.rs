@@ -115,12 +115,13 @@ fn charged_what_it_costs(view: &View<'_>) -> Invariant {
 
 fn one_purchase_per_key(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "gateway"]);
-    let groups = view.by_key();
-    for ((buyer, _), group) in &groups {
+    let mut keys = 0;
+    for group in view.by_key() {
+        keys += 1;
         let charges: i64 = group.iter().map(|purchase| view.charges(purchase)).sum();
         if group.len() > 1 || charges > 1 {
             let (purchases, charges) = (plural(group.len() as i64, "purchase"), plural(charges, "charge"));
-            findings.wrong(format!("{buyer} has {purchases} and {charges} under one key"));
+            findings.wrong(format!("{} has {purchases} and {charges} under one key", group[0].buyer));
         } else if let [PurchaseRecord { id, details: Some(details), .. }] = group[..]
             && details.key_owner.as_deref() != Some(id.as_str())
         {
@@ -131,7 +132,7 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
             ));
         }
     }
-    findings.verdict(format!("{} keys, each with one purchase and at most one charge", groups.len()))
+    findings.verdict(format!("{keys} keys, each with one purchase and at most one charge"))
 }
 
 fn refunds_within_charges(view: &View<'_>) -> Invariant {

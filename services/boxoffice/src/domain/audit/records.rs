@@ -1,6 +1,6 @@
 //! The records of the four services, and what the checks ask of them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
@@ -65,6 +65,8 @@ pub(super) struct View<'a> {
     holds: HashMap<&'a str, &'a HoldRecord>,
     ledger: HashMap<&'a str, &'a LedgerTotals>,
     payments: HashMap<&'a str, Vec<&'a PaymentRecord>>,
+    /// The purchases, sorted by buyer and idempotency key.
+    by_key: Vec<&'a PurchaseRecord>,
 }
 
 impl<'a> View<'a> {
@@ -75,7 +77,10 @@ impl<'a> View<'a> {
         for payment in records.billing.iter().flat_map(|records| &records.payments) {
             payments.entry(payment.id.as_str()).or_default().push(payment);
         }
+        let mut by_key: Vec<_> = records.checkout.iter().flat_map(|records| &records.purchases).collect();
+        by_key.sort_by_key(|purchase| key_of(purchase));
         Self {
+            by_key,
             records,
             now,
             holds: holds.map(|hold| (hold.id.as_str(), hold)).collect(),
@@ -176,19 +181,14 @@ impl<'a> View<'a> {
     }
 
     /// Groups the purchases by buyer and idempotency key.
-    pub(super) fn by_key(&self) -> BTreeMap<(&'a str, &'a str), Vec<&'a PurchaseRecord>> {
-        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for purchase in self.purchases() {
-            let key = (purchase.buyer.as_str(), purchase.idempotency_key.as_str());
-            groups.entry(key).or_default().push(purchase);
-        }
-        groups
+    pub(super) fn by_key(&self) -> impl Iterator<Item = &[&'a PurchaseRecord]> {
+        self.by_key.chunk_by(|one, other| key_of(one) == key_of(other))
     }
 
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
-        let charges = |group: Vec<&PurchaseRecord>| group.iter().map(|p| self.charges(p)).sum::<i64>();
-        self.by_key().into_values().map(|group| (charges(group) - 1).max(0)).sum()
+        let charges = |group: &[&PurchaseRecord]| group.iter().map(|p| self.charges(p)).sum::<i64>();
+        self.by_key().map(|group| (charges(group) - 1).max(0)).sum()
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {
@@ -229,4 +229,8 @@ impl<'a> View<'a> {
         let refused: i64 = self.refused().filter(|&quantity| quantity <= always_free).sum();
         refused.min(always_free).max(0)
     }
+}
+
+fn key_of(purchase: &PurchaseRecord) -> (&str, &str) {
+    (purchase.buyer.as_str(), &purchase.idempotency_key)
 }
