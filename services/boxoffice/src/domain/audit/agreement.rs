@@ -250,8 +250,9 @@ impl<'a> Case<'a> {
             knows_authorization.unwrap_or(payment.status != PaymentStatus::Captured),
             "billing and the ledger have different authorizations for it",
         )?;
+        // Without a lock, the void can be another row than the request.
         require(
-            details.request.is_some() || totals.authorizations == 0,
+            self.payments.iter().any(|(_, row)| row.request.is_some()) || totals.authorizations == 0,
             "the ledger has an authorization that billing was never asked for",
         )?;
 

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use ticketing_types::ChargeStrategy;
-use ticketing_types::billing::{PaymentRecord, PaymentStatus};
+use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::inventory::HoldStatus;
 
 use self::sale::{End, PRICE, add, all_mut, event_id, honest, now};
@@ -257,6 +257,19 @@ fn a_second_row_of_a_payment_is_wrong_only_if_the_charge_strategy_promises_one()
     assert_eq!(verdict(&records, "I11"), Verdict::Fail);
     all_mut(&mut records).1.purchases[1].details.as_mut().expect("details").charge_strategy =
         ChargeStrategy::None;
+    assert_eq!(report(&records).verdict, Verdict::Pass);
+}
+
+#[test]
+fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
+    let mut records = honest(1, &[(1, End::Expired)]);
+    let (_, checkout, billing, _) = all_mut(&mut records);
+    checkout.purchases[0].details.as_mut().expect("details").charge_strategy = ChargeStrategy::None;
+    let requested = PaymentRecord { status: PaymentStatus::Authorized, ..billing.payments[0].clone() };
+    billing.payments[0].details =
+        Some(PaymentDetails { request: None, authorization_id: None, refunds: vec![] });
+    assert_eq!(verdict(&records, "I11"), Verdict::Fail, "billing was never asked");
+    all_mut(&mut records).2.payments.push(requested);
     assert_eq!(report(&records).verdict, Verdict::Pass);
 }
 
