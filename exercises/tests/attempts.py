@@ -227,6 +227,14 @@ def reads_one_event():
             shop.write(seats - 1, event=event)
 
 
+def adds_the_stocks():
+    shop.lock(*shop.EVENTS)
+    stocks = {event: shop.read(event).seats for event in shop.EVENTS}
+    if sum(stocks.values()) >= len(stocks):
+        for event, seats in stocks.items():
+            shop.write(seats - 1, event=event)
+
+
 def sorts_only_equal_stocks():
     stocks = {shop.read(event).seats for event in shop.EVENTS}
     for event in sorted(shop.EVENTS) if len(stocks) == 1 else shop.EVENTS:

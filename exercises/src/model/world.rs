@@ -33,7 +33,14 @@ impl World {
         let late_sale = |seats| Self { has_history: true, ..sale(seats) };
         match goal {
             Goal::Seat => vec![sale(&[1]), sale(&[2]), sale(&[0]), late_sale(&[100])],
-            Goal::TwoEvents => vec![sale(&[1, 1]), sale(&[1, 2]), sale(&[2, 1]), late_sale(&[100, 50])],
+            Goal::TwoEvents => vec![
+                sale(&[1, 1]),
+                sale(&[1, 2]),
+                sale(&[2, 1]),
+                sale(&[0, 2]),
+                sale(&[2, 0]),
+                late_sale(&[100, 50]),
+            ],
             Goal::SamePurchase => {
                 vec![Self { copies: Copies::DoubleClick, ..sale(&[1]) }, Self::two_purchases(goal)]
             }

@@ -44,6 +44,7 @@ fn each_purchase_needs_its_own_key() {
 fn each_event_has_its_own_stock() {
     check(&[
         (7, "reads_one_event", 1, "must also work for stocks of 1 (rock) and 2 (jazz)"),
+        (7, "adds_the_stocks", 1, "must also work for stocks of 0 (rock) and 2 (jazz)"),
         (7, "sorts_only_equal_stocks", 1, "a deadlock"),
     ]);
 }

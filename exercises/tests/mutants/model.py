@@ -38,7 +38,7 @@ def worlds(exercise):
     if exercise <= 4:
         return [World((ANA, BEN), {"gala": n}) for n in (1, 2, 0, 3)] + [World((ANA, BEN), {"gala": 500}, 11, 60)]
     if exercise == 7:
-        stocks = [(1, 1), (2, 2), (1, 2), (2, 1), (0, 1), (1, 0)]
+        stocks = [(1, 1), (2, 2), (1, 2), (2, 1), (0, 1), (1, 0), (0, 3), (3, 0)]
         small = [World((ANA, BEN), {"rock": rock, "jazz": jazz}) for rock, jazz in stocks]
         return small + [World((ANA, BEN), {"rock": 40, "jazz": 500}, 11, 60)]
     pairs = [(ANA, ANA)] * (exercise == 5) + [(ANA, BEN), (ANA, ANA_AGAIN)]
