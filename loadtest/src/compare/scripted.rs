@@ -134,9 +134,12 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     let promises = Promises { seats: strategy.promises(), purchases: money, charges: money };
     let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
     notes.extend(notes_on_events);
+    if added.double_charged > 0 && seen.risks_money {
+        notes.push("purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any lock of inventory".to_owned());
+    }
     if added.sold > 0 && !seen.answers.have_overlapped {
         notes.push(
-            "no two purchases have overlapped, so this script needs no lock: give it more VUs".to_owned(),
+            "no two purchases of one event have overlapped, so this run has not tested the lock: give each event more VUs".to_owned(),
         );
     }
     let script_passed = outcome.failure.is_none();

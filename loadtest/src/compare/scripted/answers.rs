@@ -4,10 +4,11 @@
 //! another reason has not competed for a seat, so a clean audit says nothing about it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, Hash};
 
 use buyers::Answer;
+use ticketing_types::EventId;
 
 /// Purchases that are remembered until a retry is served. Further ones count as turned away.
 const BUSY_MAX: usize = 100_000;
@@ -21,12 +22,12 @@ type Counts = BTreeMap<String, u64>;
 #[derive(Default)]
 pub(super) struct Answers {
     sent: u64,
-    /// Purchases that have ended, with an answer or without one.
-    ended: u64,
+    /// The number of purchases in progress, for each event that has some.
+    in_progress: HashMap<EventId, u64>,
     answered: u64,
     /// Purchases that got tickets, or that continue in the background.
     accepted: u64,
-    /// Whether two purchases were in progress at the same time.
+    /// Whether two purchases of one event were in progress at the same time.
     pub(super) have_overlapped: bool,
     /// Refusals that are part of a sale.
     refused: Counts,
@@ -38,14 +39,21 @@ pub(super) struct Answers {
 }
 
 impl Answers {
-    pub(super) fn send(&mut self) {
-        self.have_overlapped |= self.sent > self.ended;
+    pub(super) fn send(&mut self, events: BTreeSet<EventId>) {
         self.sent += 1;
+        for event in events {
+            let count = self.in_progress.entry(event).or_default();
+            *count += 1;
+            self.have_overlapped |= *count > 1;
+        }
     }
 
     /// Counts an answer. `purchase` is the same for a request and its retries.
-    pub(super) fn receive(&mut self, purchase: impl Hash, answer: &Answer) {
-        self.ended += 1;
+    pub(super) fn receive(&mut self, purchase: impl Hash, events: &BTreeSet<EventId>, answer: &Answer) {
+        self.in_progress.retain(|event, count| {
+            *count -= u64::from(events.contains(event));
+            *count > 0
+        });
         let Some(status) = answer.status else { return };
         self.answered += 1;
         let (purchase, label) = (self.busy.hasher().hash_one(purchase), answer.label());

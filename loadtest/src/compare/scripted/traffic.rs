@@ -3,6 +3,7 @@
 //! A script need not know the settings of a comparison: each purchase gets the headers that it lacks. A script that sets
 //! another value would make the table untrue, so that is noted. Nothing here depends on what the script does with a response.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
 use buyers::{Answer, Order, Plan};
@@ -94,12 +95,9 @@ impl Hook for Traffic {
         self.seen().risks_money |=
             sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh)
                 || sent(header::CHARGE_STRATEGY).parse().is_ok_and(|money: ChargeStrategy| !money.promises());
-        for item in extract::parse(&request.body).map_or_else(|_| Vec::new(), |cart: Cart| cart.items) {
-            if let Ok(event) = EventId::deserialize(&item["event_id"]) {
-                self.events.before_purchase(event);
-            }
-        }
-        self.seen().answers.send();
+        let events = events_of(request);
+        events.iter().for_each(|event| self.events.before_purchase(event.clone()));
+        self.seen().answers.send(events);
     }
 
     fn after(&self, _request: &Request, _status: u16) {}
@@ -114,11 +112,16 @@ impl Hook for Traffic {
                 if status == 0 { Answer::default() } else { Answer::parse(status, false, None, body) };
             answer.tickets.iter().for_each(|ticket| self.events.after_sale(ticket.event_id.clone()));
             let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
-            self.seen().answers.receive(purchase, &answer);
+            self.seen().answers.receive(purchase, &events_of(request), &answer);
         } else if let (201, Ok(Created { id })) = (status, serde_json::from_slice(body)) {
             self.events.after_creation(id);
         }
     }
+}
+
+fn events_of(purchase: &Request) -> BTreeSet<EventId> {
+    let items = extract::parse(&purchase.body).map_or_else(|_| Vec::new(), |cart: Cart| cart.items);
+    items.iter().filter_map(|item| EventId::deserialize(&item["event_id"]).ok()).collect()
 }
 
 fn is_post(request: &Request, path: &str) -> bool {

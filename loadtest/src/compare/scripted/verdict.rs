@@ -100,8 +100,10 @@ impl Audited {
             _ => None,
         };
         let verdict = self.verdict(promises);
+        let is_in_table = self.growth(|audit| audit.oversold + audit.double_charged) > 0;
         let cause = self.after.invariants.iter().find(|(check, result)| {
             let needs_reason = verdict == StrategyVerdict::Fail
+                || (verdict == StrategyVerdict::RaceReproduced && !is_in_table)
                 || (verdict == StrategyVerdict::Unknown && earlier.is_none());
             needs_reason
                 && result.verdict != Verdict::Pass

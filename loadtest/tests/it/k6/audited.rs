@@ -110,3 +110,28 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
         assert_eq!((exit, words.contains("29 × 503 lock-unavailable")), (Some(status), status == 2));
     }
 }
+
+#[tokio::test]
+async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
+    let target = start().await;
+    create(&target.shop, "roomy", 1000).await;
+    for (strategy, purchase, note) in [
+        (
+            "atomic",
+            "create(`own-${__VU}`, 1); buy([`own-${__VU}`])",
+            "no two purchases of one event have overlapped",
+        ),
+        (
+            "atomic",
+            "buy(['roomy'], { 'Payment-Key': 'fresh' }, __VU == 1 ? 'card_lost_reply' : 'card_ok')",
+            "fresh payment keys",
+        ),
+        ("none", "buy(['spare'], { Fault: 'inventory.critical-section=delay=500ms' })", "spare: I1: "),
+    ] {
+        let setup =
+            if strategy == "none" { "export const setup = () => { create('spare', 1000); };" } else { "" };
+        let body = format!("{setup} export default () => {{ {purchase}; }};");
+        let (_, text, words) = compare(target.shop.base(), strategy, &body).await;
+        assert!(words.contains(note), "{text}");
+    }
+}
