@@ -15,19 +15,18 @@ use super::payments::push_ids;
 use super::{Refund, RefundStatus, Store};
 use crate::domain::payment::Payment;
 
+/// Not a join: PostgreSQL would read the table `fence` from its start for each lookup.
 const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
-        refunded_minor, version, claimed_until, created_at,
-        -- After a race, the owner is any one of the payment's rows.
-        case when f.owner = p.attempt_id then true
-             else exists (select 1 from payment o where o.attempt_id = f.owner and o.payment_id = p.payment_id) end as has_fence
-    from payment p left join fence f on f.name = p.payment_id where true";
+        refunded_minor, version, claimed_until, created_at, (select f.owner from fence f where f.name = p.payment_id) as owner
+    from payment p where true";
 
 #[derive(sqlx::FromRow)]
 struct PaymentRow {
     #[sqlx(flatten)]
     payment: Payment,
-    has_fence: bool,
+    /// The attempt that the table `fence` names. After a race, it is any one of the payment's rows.
+    owner: Option<String>,
 }
 
 #[derive(sqlx::FromRow)]
@@ -57,6 +56,17 @@ impl Store {
         let mut rows: Vec<_> =
             payment_rows.into_iter().filter_map(|row| row.or_note("payment", &mut conflicts)).collect();
         rows.sort_by(|one, other| one.payment.attempt_id.cmp(&other.payment.attempt_id));
+        let has_fence = |row: &PaymentRow| {
+            let owner =
+                rows.binary_search_by_key(&row.owner.as_ref(), |other| Some(&other.payment.attempt_id));
+            owner.is_ok_and(|at| rows[at].payment.payment_id == row.payment.payment_id)
+        };
+        for PaymentRow { payment, .. } in rows.iter().filter(|row| !has_fence(row)) {
+            conflicts.push(format!(
+                "the payment {} is not the owner of its name in the table fence",
+                payment.payment_id
+            ));
+        }
         for row in rows {
             let refunds = refunds.remove(&row.payment.attempt_id).unwrap_or_default();
             conflicts.extend(
@@ -80,9 +90,7 @@ impl PaymentRow {
         // A refund that was refused later may have lowered what an earlier answer called refundable.
         let least_left = accepted.clone().map(|refund| refund.refundable_minor).min();
         let none_refused = accepted.count() == refunds.len();
-        if !self.has_fence {
-            Some("is not the owner of its name in the table fence".to_owned())
-        } else if payment.buyer.is_some() && request(payment).is_none() {
+        if payment.buyer.is_some() && request(payment).is_none() {
             Some("has no valid buyer or amount".to_owned())
         } else if refunds.clone().any(|refund| refund.payment_id != payment.payment_id) {
             Some("has a refund of another payment".to_owned())

@@ -3,15 +3,18 @@
 //! A row says three times how its purchase has ended: in the saga, in the columns for queries, and in the stored answer. The
 //! buyer sees the first and the last, and the audit judges by the columns. So all three must agree.
 
+use std::collections::VecDeque;
+
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
 use service_db::{Checked, with_reader};
-use sqlx::FromRow as _;
+use sqlx::FromRow;
 use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
 };
 use ticketing_types::{Buyer, Currency, EventId, Line, Money, PurchaseId};
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Store;
 use crate::domain::purchase::Purchase;
@@ -30,6 +33,8 @@ const PURCHASES: &str = "
 /// Not all, because a row with its answer is several times as large as its record. Not one, because taking a row can wake
 /// the database's thread.
 const ROWS_AT_ONCE: usize = 1000;
+/// Chunks that are decoded while the next one is fetched.
+const CHUNKS_AT_ONCE: usize = 2;
 
 /// The status of the answer to a sale.
 const SOLD: i64 = 201;
@@ -63,23 +68,53 @@ struct Refusal {
 impl Store {
     /// Returns every purchase whose cart contains the event, the oldest first.
     pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
-        let (mut purchases, mut conflicts) = (Vec::new(), Vec::new());
+        let mut decoding = VecDeque::new();
+        let mut records = CheckoutRecords { purchases: Vec::new(), conflicts: Vec::new() };
         with_reader!(self.db, c => {
             let mut chunks = sqlx::query(PURCHASES).bind(event_id).bind("\n").fetch(c).try_chunks(ROWS_AT_ONCE);
             while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
-                for row in &rows {
-                    let Some(row) = Checked::<Row>::from_row(row)?.or_note("purchase", &mut conflicts) else { continue };
-                    if let Some(conflict) = row.conflict(event_id) {
-                        conflicts.push(format!("the purchase {} {conflict}", row.purchase_id));
-                    }
-                    purchases.push(row.into_record(event_id));
-                }
+                // On other threads, because a chunk would keep purchases waiting for many milliseconds.
+                let event_id = event_id.clone();
+                decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
+                collect(&mut decoding, CHUNKS_AT_ONCE, &mut records).await?;
             }
             Ok(())
         })?;
-        purchases.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
-        Ok(CheckoutRecords { purchases, conflicts })
+        collect(&mut decoding, 0, &mut records).await?;
+        records.purchases.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
+        Ok(records)
     }
+}
+
+/// Adds the oldest chunks to `records`, until at most `left` are being decoded.
+async fn collect(
+    decoding: &mut VecDeque<JoinHandle<sqlx::Result<CheckoutRecords>>>,
+    left: usize,
+    records: &mut CheckoutRecords,
+) -> sqlx::Result<()> {
+    while decoding.len() > left
+        && let Some(oldest) = decoding.pop_front()
+    {
+        let chunk = oldest.await.map_err(|_| sqlx::Error::WorkerCrashed)??;
+        records.purchases.extend(chunk.purchases);
+        records.conflicts.extend(chunk.conflicts);
+    }
+    Ok(())
+}
+
+fn decode<R: sqlx::Row>(rows: &[R], event_id: &EventId) -> sqlx::Result<CheckoutRecords>
+where
+    Checked<Row>: for<'r> FromRow<'r, R>,
+{
+    let (mut purchases, mut conflicts) = (Vec::with_capacity(rows.len()), Vec::new());
+    for row in rows {
+        let Some(row) = Checked::<Row>::from_row(row)?.or_note("purchase", &mut conflicts) else { continue };
+        if let Some(conflict) = row.conflict(event_id) {
+            conflicts.push(format!("the purchase {} {conflict}", row.purchase_id));
+        }
+        purchases.push(row.into_record(event_id));
+    }
+    Ok(CheckoutRecords { purchases, conflicts })
 }
 
 impl Row {

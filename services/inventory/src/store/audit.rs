@@ -18,8 +18,8 @@ pub(super) const HOLDS: &str = "
     select i.hold_id, h.status, h.expires_at, h.strategy, h.fencing_token, h.buyer, h.amount_minor, h.currency,
         h.cancelled_at, i.quantity,
         (select string_agg(t.ticket_id, ' ') from ticket t where t.hold_id = i.hold_id and t.event_id = $1) as ticket_ids,
-        (select cast(sum(l.quantity * e.amount_minor) as bigint) from hold_item l cross join event e
-          where l.hold_id = i.hold_id and e.event_id = l.event_id and e.currency = h.currency) as price_minor
+        (select cast(sum(case when e.currency = h.currency then l.quantity * e.amount_minor end) as bigint)
+           from hold_item l cross join event e where l.hold_id = i.hold_id and e.event_id = l.event_id) as price_minor
     from (select hold_id, cast(sum(quantity) as bigint) as quantity from hold_item where event_id = $1 group by hold_id) i
     left join hold h on h.hold_id = i.hold_id
     order by h.created_at, i.hold_id";
