@@ -11,6 +11,7 @@ use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, ServiceArgs};
 use testkit::{TestDb, eventually, wait_ready};
+use ticketing_types::HoldTtlMs;
 use ticketing_types::audit::{AuditReport, Verdict};
 use tokio_util::sync::CancellationToken;
 
@@ -127,6 +128,8 @@ impl<'a> QuietShop<'a> {
             inventory_urls: vec![url(ports.inventory[0])],
             billing_urls: vec![url(ports.billing[0])],
             budget: Duration::from_secs(3),
+            // What the audit says about a placed hold depends on whether its time is over.
+            hold_ttl: HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).unwrap(),
             recovery_every: HOUR,
             ..defaults()
         };
