@@ -207,7 +207,7 @@ impl Guards {
         }
         let fencing_token = turn.as_ref().and_then(|turn| turn.lock.fencing_token());
         let rule = match (strategy, fencing_token) {
-            (Strategy::Raft | Strategy::RaftGlobal, Some(token)) => WriteRule::Fenced(token),
+            (Strategy::Raft, Some(token)) => WriteRule::Fenced(token),
             (Strategy::Atomic, _) => WriteRule::Conditional,
             (strategy, _) if strategy.promises() => WriteRule::CompareVersion,
             _ => WriteRule::Plain,

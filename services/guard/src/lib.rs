@@ -10,7 +10,7 @@
 //! | `raft` | the lock cluster | `Fenced` | always: the row refuses a holder that has lost its lock |
 //! | `raft-unfenced` | the lock cluster | `Plain` | unless a holder is paused for longer than its session lives |
 //! | `raft-early` | the lock cluster, until it has read | `Plain` | never: the write comes after the release |
-//! | `raft-global` | one lock for the whole shop | `Fenced` | always, but buyers of different events wait for each other |
+//! | `raft-global` | one lock for the whole shop | `CompareVersion` | always, but buyers of different events wait for each other |
 //! | `atomic` | nothing | `Conditional` | always, for sections that fit into one statement |
 //! | `optimistic` | nothing | `CompareVersion` | always; under contention much work is done twice ([`Attempts`]) |
 //! | `row`, `advisory` | a lock of PostgreSQL, in the transaction of the section | `CompareVersion` | always |

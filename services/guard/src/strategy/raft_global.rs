@@ -1,6 +1,7 @@
 //! `raft-global`: a common mistake, for the workshop. It uses one lock for everything.
 //!
-//! **How it works.** Like `raft`, but all events share one lock.
+//! **How it works.** Like `raft`, but all events share one lock. Its write compares the version, and stores no fencing token.
+//! Tokens only order the holders of one lock: this one's would refuse `raft` buyers who still hold the lock of their event.
 //!
 //! **What it promises.** The same as `raft`: no seat is sold twice.
 //!

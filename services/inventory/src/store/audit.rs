@@ -108,7 +108,9 @@ fn holds(rows: Vec<Checked<HoldRow>>, accepted: &[i64], conflicts: &mut Vec<Stri
 
 impl HoldRow {
     fn conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
-        let is_fenced = matches!(self.strategy, Strategy::Raft | Strategy::RaftGlobal);
+        // `raft-global` has a token in the holds of version 0.2.
+        let is_fenced = self.strategy == Strategy::Raft
+            || self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
         if self.status == HoldStatus::Closed {
             Some("was closed before it was placed, but has seats".to_owned())
         } else if self.price_minor != Some(self.amount.amount_minor()) {

@@ -23,14 +23,14 @@ const PLAIN: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id";
 
-/// `raft`, `raft-global`. The token refuses a paused holder that writes *after* its successor. The version covers the other
+/// `raft`. The token refuses a paused holder that writes *after* its successor. The version covers the other
 /// order: the paused holder writes *first*, while its token is still the newest, and the successor must read again. It also
 /// notices the writes that take no lock, such as a released hold.
 const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
 
-/// `optimistic`, `row`, `advisory`, `etcd`, `consul`: the read is still true if no request has written since.
+/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `raft-global`: the read is still true if no request has written since.
 const COMPARE_VERSION: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id and version = $version_read";
