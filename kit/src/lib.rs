@@ -75,7 +75,7 @@ pub use ports::free_ports;
 pub use problem::{FieldError, Problem};
 pub use seats::{Seat, Seats};
 pub use secret::Secret;
-pub use server::{Running, Starting, bind, serve};
+pub use server::{Remote, Running, Starting, bind, serve};
 pub use service::HttpService;
 pub use table::{table, table_of_numbers};
 pub use tasks::{Tasks, repeat};

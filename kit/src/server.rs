@@ -65,6 +65,10 @@ const UNREAD_MAX: Duration = Duration::from_secs(30);
 /// How long a connection without a slot may take to accept its refusal.
 const REFUSE_MAX: Duration = Duration::from_secs(1);
 
+/// The other end of a connection. Each request from the network has it as an extension.
+#[derive(Debug, Clone, Copy)]
+pub struct Remote(pub SocketAddr);
+
 /// Listens on an address. An error names the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
     let listen = || {
@@ -153,11 +157,11 @@ async fn run(
         tokio::select! {
             () = shutdown.cancelled() => break,
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
+                Ok((stream, remote)) => {
                     // While the port is full, further connections wait in the kernel.
                     let Some(seat) = shutdown.run_until_cancelled(seats.wait()).await else { break };
                     let (router, hosts) = (router.clone(), hosts.clone());
-                    connections.spawn(serve_connection(stream, router, hosts, shutdown.clone(), seat));
+                    connections.spawn(serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), seat));
                 }
                 Err(error) => {
                     // Mostly too many open files. An immediate retry would use a whole processor.
@@ -180,6 +184,7 @@ async fn run(
 
 async fn serve_connection(
     stream: TcpStream,
+    remote: Remote,
     router: Router,
     hosts: Arc<Hosts>,
     shutdown: CancellationToken,
@@ -198,6 +203,7 @@ async fn serve_connection(
             }
             // An upgraded connection keeps its slot.
             request.extensions_mut().insert(seat.clone());
+            request.extensions_mut().insert(remote);
             let refused = hosts
                 .check(request.method(), request.headers())
                 .err()

@@ -8,7 +8,9 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
-use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
+use ticketing_types::header::{
+    BREAKPOINTS, CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY,
+};
 use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
 use super::pass::pass;
@@ -52,9 +54,15 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
 )]
 pub(super) async fn buy(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
+    // Checkout says what is wrong with a body that cannot be read.
+    let cart = extract::parse(&request.body).ok().map(|BuyTickets { items, .. }| items);
+    let _stepping = match &cart {
+        Some(cart) if request.headers.contains_key(BREAKPOINTS) => Some(state.stepped.add(cart.clone())),
+        Some(cart) => state.stepped.admit(cart, state.scenes.running_event().as_ref()).map(|()| None)?,
+        None => None,
+    };
     if !request.headers.contains_key(LOCK_STRATEGY)
-        && let Ok(BuyTickets { items, .. }) = extract::parse(&request.body)
-        && let Some((seats, money)) = room::strategies(&items)
+        && let Some((seats, money)) = cart.as_ref().and_then(room::strategies)
     {
         request.headers.insert(LOCK_STRATEGY, HeaderValue::from_static(seats.name()));
         request.headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(money.name()));
@@ -93,7 +101,8 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
 
 /// Cancel a purchase.
 ///
-/// Before the tickets exist it is undone. Afterwards it is refunded in full, and its seats are not sold again.
+/// Before the tickets exist it is undone. Afterwards it is refunded in full, and its tickets are invalid. Only an event
+/// with `resell_cancelled` sells their seats again.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "purchases", operation_id = "cancel_purchase",
     params(("id" = PurchaseId, Path, description = "From the answer to `POST /v1/purchases`")),

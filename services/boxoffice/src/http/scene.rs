@@ -1,9 +1,11 @@
 //! The scene: the presenter runs two purchases step by step, and the audience guesses the result.
 
-use axum::Json;
+use std::net::Ipv4Addr;
+
 use axum::extract::State;
+use axum::{Extension, Json};
 use serde::Deserialize;
-use service_kit::{ApiJson, ApiQuery, Problem};
+use service_kit::{ApiJson, ApiQuery, Problem, Remote};
 use utoipa::ToSchema;
 
 use crate::domain::pages::ForPage;
@@ -75,8 +77,11 @@ pub(super) async fn act(
 )]
 pub(super) async fn vote(
     State(state): State<AppState>,
+    remote: Option<Extension<Remote>>,
     ApiJson(vote): ApiJson<Vote>,
 ) -> Result<Json<SceneView>, Problem> {
-    state.scenes.vote(vote)?;
+    // A call inside this process has no connection.
+    let from = remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from);
+    state.scenes.vote(vote, from)?;
     Ok(Json(state.scenes.view()))
 }

@@ -45,6 +45,7 @@ export const PROBLEMS = {
   "strategy-unavailable": "Esta estrategia necesita un servidor que falta o no responde.",
   // the front door
   "action-refused": "No hay escena en curso, o este paso no es posible ahora.",
+  "event-on-stage": "El presentador vende este evento paso a paso. No se hizo nada.",
   "vote-closed": "La votación está cerrada.",
   "round-running": "Ya hay una ronda en curso. Espera a que termine.",
   "too-many-audits": `Hay otras auditorías en curso. ${RETRY}`,

@@ -6,6 +6,7 @@
 mod purchases;
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use chrono::Utc;
@@ -68,6 +69,12 @@ impl Scenes {
         self.view.borrow().clone()
     }
 
+    /// Returns the event of the scene, until that has its result.
+    pub(crate) fn running_event(&self) -> Option<EventId> {
+        let view = self.view.borrow();
+        view.scene.as_ref().filter(|scene| scene.result.is_none()).map(|scene| scene.event_id.clone())
+    }
+
     /// Starts a scene on a new event, in place of the one before.
     pub(crate) async fn start(
         &self,
@@ -115,11 +122,11 @@ impl Scenes {
         Ok(())
     }
 
-    pub(crate) fn vote(&self, vote: Vote) -> Result<(), Problem> {
+    pub(crate) fn vote(&self, vote: Vote, from: SocketAddr) -> Result<(), Problem> {
         let mut counted = Err(no_scene());
         self.change(|shown| {
             if let Some(scene) = shown {
-                counted = scene.votes.add(vote);
+                counted = scene.votes.add(vote, from);
             }
         });
         counted
