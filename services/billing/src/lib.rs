@@ -25,7 +25,7 @@ mod workers;
 
 use std::time::Duration;
 
-use guard::Guards;
+use guard::{Guards, fence};
 use service_db::Db;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
 use tokio_util::sync::CancellationToken;
@@ -74,6 +74,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .router(http::routes().with_state(state).split_for_parts());
 
     let tasks = payments.tasks.clone();
+    tasks.spawn(fence::delete_all_unused(db.clone()));
     let settler = Settler { payments, stale_after: settle_after, every: settle_every };
     let settler = tokio::spawn(settler.run(shutdown.clone()));
     Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(settler).finally(async move {

@@ -33,7 +33,7 @@ pub use store::MIGRATIONS;
 
 use std::time::Duration;
 
-use guard::Guards;
+use guard::{Guards, fence};
 use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
 use tokio::sync::{Semaphore, mpsc};
@@ -109,8 +109,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let store = checkout.store.clone();
     let renewal = repeat(config.recovery_stale / 3, shutdown.clone(), move || {
         let store = store.clone();
-        async move { store.renew().await }
+        async move { store.renew().await.and(store.shorten_claims().await) }
     });
+    checkout.tasks.spawn(fence::delete_all_unused(checkout.store.db.clone()));
     let recovery =
         Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into()).run();
     // Purchases without a client get as much time as requests in progress. Recovery finishes what remains.

@@ -7,6 +7,8 @@
 //! A holder [`read`]s the owner and stores its token in the same statement. From then on, the [`claim`] of each earlier
 //! holder is refused. So a paused holder either has written before that read, and the new holder sees it, or never writes.
 //! Decision 0024 has the alternatives.
+//!
+//! A row without an owner can be deleted at any time. A holder that has read it then finds its token gone, and reads again.
 
 use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
 
@@ -30,11 +32,11 @@ const CLAIM_UNCHECKED: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner";
 
-/// `unique`: the database decides, without a lock and without a read. The new token refuses a `raft` request that has read
-/// "no owner" before.
+/// `unique`: the database decides, without a lock and without a read. No grant has the token 0, so it refuses a `raft` request
+/// that has read "no owner" before.
 const CLAIM_IF_FREE: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
-    on conflict (name) do update set owner = $owner, token = fence.token + 1
+    on conflict (name) do update set owner = $owner, token = 0
     where fence.owner is null";
 
 /// Returns the id of what was created under `name`, and refuses all later writes of earlier lock holders.
@@ -78,4 +80,20 @@ pub async fn show(db: &Db, name: &str) -> sqlx::Result<(i64, Option<String>)> {
     const SQL: &str = "select token, owner from fence where name = $1";
     with_reader!(db, c => sqlx::query_as(SQL).bind(name).fetch_optional(c).await)
         .map(Option::unwrap_or_default)
+}
+
+/// Deletes the row of `name` if nothing was created under it. For a request that has ended without an effect.
+pub async fn delete_unused(db: &Db, name: &str) {
+    const SQL: &str = "delete from fence where name = $1 and owner is null";
+    if let Err(error) = with_writer!(db, c => sqlx::query(SQL).bind(name).execute(c).await.map(drop)) {
+        tracing::debug!(%error, "an unused row of the fence stays until the next start");
+    }
+}
+
+/// Deletes the rows without an owner that a crash has left. Only for the start of an instance, because it reads the whole table.
+pub async fn delete_all_unused(db: Db) {
+    const SQL: &str = "delete from fence where owner is null";
+    if let Err(error) = with_writer!(db, c => sqlx::query(SQL).execute(c).await.map(drop)) {
+        tracing::warn!(%error, "the unused rows of the fence stay until the next start");
+    }
 }

@@ -29,6 +29,7 @@
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
 mod args;
+mod client;
 mod cost;
 mod entry;
 mod error;
@@ -39,6 +40,7 @@ mod queue;
 mod strategy;
 
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
+pub use client::Client;
 pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
 pub use guards::Guards;

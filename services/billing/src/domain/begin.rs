@@ -4,7 +4,7 @@
 //! it, and both charge the card. The section is the same under every charge strategy. What differs is the lock around it, and
 //! what the write checks: `services/guard/src/fence.rs` has the SQL.
 
-use guard::fence;
+use guard::{Client, fence};
 
 use super::error::PaymentError;
 use super::payment::Payment;
@@ -17,11 +17,13 @@ impl Payments {
         &self,
         payment: Payment,
         terms: &Terms,
+        client: &Client,
     ) -> Result<Option<Payment>, PaymentError> {
         let (id, strategy) = (payment.payment_id.as_str(), terms.charge_strategy);
 
         // 1. Lock the payment. The lock ends with this function, so a slow card gateway holds no lock.
-        let mut entry = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait).await?;
+        let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);
+        let mut entry = client.waits_for(lock).await?;
 
         // 2. Read whether the payment exists.
         let earlier = fence::read(&self.store.db, id, &mut entry).await?;

@@ -14,6 +14,7 @@ use std::slice;
 use std::time::Duration;
 
 use chrono::{DateTime, SubsecRound as _, Utc};
+use guard::{Client, fence};
 use service_kit::Attempts;
 use service_kit::CallError;
 use ticketing_types::billing::AuthorizePayment;
@@ -35,14 +36,17 @@ pub(crate) type Done = Result<(Payment, bool), PaymentError>;
 struct Request {
     payments: Payments,
     terms: Terms,
+    client: Client,
     id: PaymentId,
     operation: Operation,
 }
 
 impl Payments {
-    /// Executes an operation. It continues if the client disconnects, so that the gateway's answer is recorded.
+    /// Executes an operation. It continues if the client disconnects, so that the gateway's answer is recorded. Only a wait
+    /// for the lock ends with the client.
     pub(crate) async fn run(&self, terms: Terms, id: PaymentId, operation: Operation) -> Done {
-        let request = Request { payments: self.clone(), terms, id, operation };
+        let (client, _connection) = Client::connected();
+        let request = Request { payments: self.clone(), terms, client, id, operation };
         let work = async move {
             let mut attempts = None;
             loop {
@@ -204,9 +208,15 @@ impl Request {
             Operation::Authorize(request) => Some(request),
             _ => None,
         };
-        match self.payments.begin(Payment::new(self.id.clone(), request), &self.terms).await {
+        match self.payments.begin(Payment::new(self.id.clone(), request), &self.terms, &self.client).await {
             // A retry gets its answer, also if the lock cluster is down.
             Err(PaymentError::Guard(_)) if !self.payments.store.find(&self.id).await?.is_empty() => Ok(None),
+            Err(error @ (PaymentError::Injected(_) | PaymentError::Database(_))) => {
+                let (db, id) = (self.payments.store.db.clone(), self.id.clone());
+                // In its own task, because the database may be what has failed.
+                self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
+                Err(error)
+            }
             begun => begun,
         }
     }

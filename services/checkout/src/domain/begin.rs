@@ -5,7 +5,7 @@
 //! lock around it, and what the write checks: `services/guard/src/fence.rs` has the SQL. The breakpoints do nothing unless
 //! the page runs this request step by step.
 
-use guard::fence;
+use guard::{Client, fence};
 use ticketing_types::CallContext;
 use ticketing_types::stepping::Step;
 
@@ -23,11 +23,13 @@ impl Checkout {
         &self,
         purchase: &Purchase,
         context: &CallContext,
+        client: &Client,
     ) -> Result<bool, CheckoutError> {
         let (order, strategy) = (&purchase.order, purchase.terms.charge_strategy);
 
         // 1. Lock the buyer's key. The lock ends with this function, before any other service is called.
-        let mut entry = self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait).await?;
+        let mut entry =
+            client.waits_for(self.guards.enter_charge(strategy, order.lock_name(), self.lock_wait)).await?;
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
 
         // 2. Read which purchase has this key.

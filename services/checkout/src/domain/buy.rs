@@ -3,10 +3,11 @@
 //! A buyer and a key have one purchase: the first request begins it (`begin.rs`), and the others get its answer.
 //!
 //! A request runs in its own task. If its client disconnects, or the purchase takes longer than the budget, the purchase
-//! continues.
+//! continues. Only a request that still waits for the lock of its key ends with its client.
 
 use std::time::{Duration, Instant};
 
+use guard::{Client, fence};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{CallContext, PurchaseId};
 use tokio::time::{timeout, timeout_at};
@@ -56,9 +57,14 @@ impl Checkout {
         let (id, mut this) = (purchase.id.clone(), self.clone());
         let _claim = context.fault.controlled.is_some().then(|| this.allow_steps(&id));
         let deadline = Instant::now() + this.settings.budget;
-        let bought =
-            self.tasks.finish(async move { this.begin_and_drive(purchase, context, deadline).await });
-        match timeout_at(deadline.into(), bought).await {
+        let (client, connection) = Client::connected();
+        let bought = self
+            .tasks
+            .finish(async move { this.begin_and_drive(purchase, context, &client, deadline).await });
+        let bought = timeout_at(deadline.into(), bought).await;
+        // The client gets an answer, which may say that the purchase continues.
+        connection.disarm();
+        match bought {
             Ok(bought) => bought,
             Err(_) => self.unfinished(id).await,
         }
@@ -80,9 +86,10 @@ impl Checkout {
         &self,
         mut purchase: Purchase,
         context: CallContext,
+        client: &Client,
         deadline: Instant,
     ) -> Result<Bought, CheckoutError> {
-        if let Some(earlier) = self.begin_or_find(&purchase, &context).await? {
+        if let Some(earlier) = self.begin_or_find(&purchase, &context, client).await? {
             return repeat(earlier, &purchase.order);
         }
         let is_over = self.drive(&mut purchase, context, deadline).await;
@@ -98,6 +105,7 @@ impl Checkout {
         &self,
         purchase: &Purchase,
         context: &CallContext,
+        client: &Client,
     ) -> Result<Option<Purchase>, CheckoutError> {
         let Purchase { order, terms, .. } = purchase;
         let _turn = timeout(BEGIN_WITHIN, self.beginning.acquire()).await;
@@ -105,20 +113,26 @@ impl Checkout {
             // Under the other strategies a sold-out event may have seats again: their writes overwrite each other.
             let begun = match self.sold_out.refuse(&order.items).filter(|_| terms.strategy.promises()) {
                 Some(why) => Err(CheckoutError::SoldOut(why)),
-                None => self.begin(purchase, context).await,
+                None => self.begin(purchase, context, client).await,
             };
             match begun {
                 Ok(true) => return Ok(None),
                 Err(error @ CheckoutError::Database(_)) => {
                     // The purchase may exist, and has no driver: the recovery worker continues it.
                     let (store, purchase) = (self.store.clone(), purchase.clone());
-                    self.tasks.spawn(async move { store.give_up(&purchase).await });
+                    self.tasks.spawn(async move {
+                        store.give_up(&purchase).await;
+                        fence::delete_unused(&store.db, &purchase.order.fence_name()).await;
+                    });
                     return Err(error);
                 }
                 // A retry gets its stored answer, also if the event is sold out or the lock cluster is down.
                 refused => {
                     if let Some(earlier) = self.store.find(order).await? {
                         return Ok(Some(earlier));
+                    }
+                    if matches!(refused, Err(CheckoutError::Injected(_))) {
+                        fence::delete_unused(&self.store.db, &order.fence_name()).await;
                     }
                     refused?;
                 }
@@ -130,8 +144,8 @@ impl Checkout {
     /// Cancels a purchase. `pending` means that it is still being undone or refunded.
     ///
     /// The cancellation is written to the row, and this request takes the purchase over from its driver. Before the pivot the
-    /// purchase is undone, a completed one is refunded. Its seats are not sold again (decision 0010): a ticket may have been
-    /// shown at the door.
+    /// purchase is undone, a completed one is refunded. Whether its seats are sold again is a setting of each event
+    /// (decision 0010).
     pub async fn cancel(&self, id: PurchaseId, context: CallContext) -> Result<PurchaseView, CheckoutError> {
         let (this, purchase_id, deadline) = (self.clone(), id.clone(), Instant::now() + self.settings.budget);
         let cancelled = self.tasks.finish(async move {

@@ -128,6 +128,7 @@ impl Store {
                 let deleted = sqlx::query(DELETE).bind(&purchase.id).bind(purchase.claim_no).execute(c).await;
                 deleted.map(|done| done.rows_affected())
             })?;
+            fence::delete_unused(&self.db, &purchase.order.fence_name()).await;
             return Ok(deleted == 1);
         }
         self.saves.write((purchase.clone(), at)).await
