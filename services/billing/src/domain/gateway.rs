@@ -21,6 +21,8 @@ const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
 const CALLS_MAX: u32 = 4;
 /// How long a payment is left to the request that calls the gateway: longer than all short tries together.
 pub(super) const CLAIM: Duration = Duration::from_secs(6);
+/// Longer than any claim. A claim that ends later than this was made before the clock was set back.
+pub(super) const CLAIM_MAX: Duration = Duration::from_secs(SLOW_TIMEOUT.as_secs() + CLAIM.as_secs());
 
 impl Payments {
     /// Posts a request for the `claimed` payments. `request` runs for each try: this is where a fresh key is made.

@@ -17,6 +17,7 @@ use ticketing_types::billing::{AuthorizePayment, Card, PaymentStatus, PaymentVie
 use ticketing_types::{Buyer, Currency, Money, PaymentId};
 
 use super::error::PaymentError;
+use super::gateway::CLAIM_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "text", rename_all = "lowercase")]
@@ -162,7 +163,7 @@ impl Operation {
             (Authorize(_) | Capture, Declined) => return Err(PaymentError::Declined),
             (Authorize(_) | Capture, Voiding | Voided) => return Err(PaymentError::Voided),
         };
-        if row.claimed_until > Some(now) {
+        if row.claimed_until.is_some_and(|until| now < until && until <= now + CLAIM_MAX) {
             return Err(PaymentError::InProgress);
         }
         Ok(Next::Write(Some(row.clone()), status))

@@ -1,6 +1,7 @@
 //! The statements for the table `payment`.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use chrono::{DateTime, Utc};
 use guard::{WriteRule, fence};
@@ -87,15 +88,16 @@ impl Store {
         self.updates.write(row).await
     }
 
-    /// Returns rows whose outcome has been unknown since `before`: their request has stopped.
+    /// Returns rows whose outcome is unknown, and that were not written in the `recent` time: their request has stopped.
     pub(crate) async fn unfinished_payments(
         &self,
-        before: DateTime<Utc>,
+        recent: &Range<DateTime<Utc>>,
         limit: i64,
     ) -> sqlx::Result<Vec<Payment>> {
         const SQL: &str = "select * from payment \
-            where (status = 'authorizing' or status = 'capturing' or status = 'voiding') and updated_at < $1 order by updated_at limit $2";
-        with_reader!(self.db, c => sqlx::query_as(SQL).bind(before).bind(limit).fetch_all(c).await)
+            where (status = 'authorizing' or status = 'capturing' or status = 'voiding') \
+            and updated_at not between $1 and $2 order by updated_at limit $3";
+        with_reader!(self.db, c => sqlx::query_as(SQL).bind(recent.start).bind(recent.end).bind(limit).fetch_all(c).await)
     }
 }
 

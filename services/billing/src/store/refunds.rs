@@ -3,6 +3,8 @@
 //! The sum of all refunds must not exceed the captured amount. The transaction that writes a refund first updates the
 //! payment's row, which locks it. So a second transaction waits, and compares with what the first one has left.
 
+use std::ops::Range;
+
 use chrono::{DateTime, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
 use ticketing_types::billing::RefundPayment;
@@ -135,16 +137,18 @@ impl Store {
         self.db.write(end).await
     }
 
-    /// Returns refunds that have been pending since `before`, and whose next try is due.
+    /// Returns refunds that are pending, were not written in the `recent` time, and are not `postponed`.
     pub(crate) async fn pending_refunds(
         &self,
-        before: DateTime<Utc>,
+        recent: &Range<DateTime<Utc>>,
+        postponed: &Range<DateTime<Utc>>,
         limit: i64,
     ) -> sqlx::Result<Vec<Refund>> {
-        const SQL: &str = "select * from refund where status = 'pending' and updated_at < $1 \
-            and coalesce(next_try_at, $2) <= $2 order by coalesce(next_try_at, updated_at) limit $3";
+        const SQL: &str = "select * from refund where status = 'pending' and updated_at not between $1 and $2 \
+            and (next_try_at is null or next_try_at not between $3 and $4) order by coalesce(next_try_at, updated_at) limit $5";
         with_reader!(self.db, c => {
-            sqlx::query_as(SQL).bind(before).bind(Utc::now()).bind(limit).fetch_all(c).await
+            let refunds = sqlx::query_as(SQL).bind(recent.start).bind(recent.end);
+            refunds.bind(postponed.start).bind(postponed.end).bind(limit).fetch_all(c).await
         })
     }
 

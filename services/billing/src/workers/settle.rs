@@ -6,6 +6,7 @@
 //! A call without an answer must not delay the others. A payment moves to the end of the queue, because its row is written
 //! again. A refund gets a time for its next try, each time twice as far away.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -39,15 +40,16 @@ impl Settler {
     }
 
     async fn settle(&self) -> Result<(), PaymentError> {
-        let before = Utc::now() - self.stale_after;
-        let payments = self.settle_payments(before).await;
+        // A row with a later time was written before the clock was set back, and its age is unknown.
+        let recent = Utc::now() - self.stale_after..Utc::now() + self.stale_after;
+        let payments = self.settle_payments(&recent).await;
         // A payment without an answer must not keep the refunds waiting.
-        self.settle_refunds(before).await.and(payments)
+        self.settle_refunds(&recent).await.and(payments)
     }
 
     /// Ends early if the gateway does not answer: the next payment would wait just as long.
-    async fn settle_payments(&self, before: DateTime<Utc>) -> Result<(), PaymentError> {
-        for row in self.payments.store.unfinished_payments(before, BATCH_MAX).await? {
+    async fn settle_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+        for row in self.payments.store.unfinished_payments(recent, BATCH_MAX).await? {
             // The row exists, so settling it needs no lock.
             let terms = Terms {
                 context: CallContext::default(),
@@ -65,8 +67,9 @@ impl Settler {
         Ok(())
     }
 
-    async fn settle_refunds(&self, before: DateTime<Utc>) -> Result<(), PaymentError> {
-        for refund in self.payments.store.pending_refunds(before, BATCH_MAX).await? {
+    async fn settle_refunds(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+        let postponed = Utc::now()..recent.end + PAUSE_MAX;
+        for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
             match self.payments.settle_refund(&CallContext::default(), refund.clone()).await {
                 Err(PaymentError::Unknown) => {
                     let pause = pause_after(refund.tries.unsigned_abs() + 1, self.stale_after, PAUSE_MAX);

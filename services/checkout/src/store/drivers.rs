@@ -67,12 +67,7 @@ impl Store {
     pub async fn renew(&self) -> sqlx::Result<u64> {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
             where claimed_by = $2 and (status = 'pending' or cancel_requested) and updated_at > $3";
-        // A row that is locked is just being saved, which renews its claim. Waiting for it could end in a deadlock with a batch.
-        let end = match self.db.engine() {
-            Engine::Sqlite => ")",
-            Engine::Postgres => " for update skip locked)",
-        };
-        let at = now();
+        let (end, at) = (self.end_without_waiting(), now());
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
             .bind(at + self.driving.claim_ttl)
             .bind(&self.driving.claimed_by)
@@ -81,6 +76,33 @@ impl Store {
             .await
             .map(|done| done.rows_affected())
         )
+    }
+
+    /// Shortens the claims and pauses that end later than a claim or pause of this moment could: the clock was set back since.
+    /// A driver that is alive renews its claim, and keeps it. Returns how many there are.
+    pub(crate) async fn shorten_claims(&self) -> sqlx::Result<u64> {
+        const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
+            where (status = 'pending' or cancel_requested) and claimed_until > $2 \
+            and (claimed_by is not null or claimed_until > $3)";
+        let (end, ttl) = (self.end_without_waiting(), self.driving.claim_ttl);
+        let until = now() + ttl;
+        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
+            .bind(until)
+            .bind(until + ttl)
+            .bind(until + PAUSE_MAX)
+            .execute(c)
+            .await
+            .map(|done| done.rows_affected())
+        )
+    }
+
+    /// Returns the end of a subquery that skips locked rows. Such a row is just being saved, which renews its claim. Waiting
+    /// for it could end in a deadlock with a batch.
+    fn end_without_waiting(&self) -> &'static str {
+        match self.db.engine() {
+            Engine::Sqlite => ")",
+            Engine::Postgres => " for update skip locked)",
+        }
     }
 
     /// Notes that this process still drives the purchase, so that [`Store::renew`] continues to renew its claim.
