@@ -162,6 +162,7 @@ impl Shop {
             capacity: Capacity::try_from(u64::from(capacity)).map_err(invalid)?,
             price: Currency::parse("EUR").and_then(|eur| Money::new(4900, eur)).map_err(invalid)?,
             max_per_buyer: None,
+            resell_cancelled: false,
         };
         let request = || self.authorize(self.http.post(format!("{}/v1/events", self.base))).json(&event);
         self.call("creating an event", request).await

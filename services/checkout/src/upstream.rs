@@ -10,7 +10,7 @@ use service_kit::peer::Call;
 use service_kit::{CallError, Peer};
 use ticketing_types::billing::{AuthorizePayment, PaymentIds, PaymentView, RefundPayment, RefundView};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
-use ticketing_types::{CallContext, PaymentId, PurchaseId};
+use ticketing_types::{CallContext, ChargeStrategy, PaymentId, PurchaseId};
 
 type Answer<T> = Result<T, CallError>;
 
@@ -47,6 +47,10 @@ impl Upstream<'_> {
         self.send(self.billing.put(format!("/v1/payments/{id}")).json(payment)).await
     }
 
+    pub(crate) async fn payment(&self, id: &PurchaseId) -> Answer<PaymentView> {
+        self.send(self.billing.get(format!("/v1/payments/{id}"))).await
+    }
+
     pub(crate) async fn capture(&self, id: &PurchaseId) -> Answer<PaymentView> {
         self.send(self.billing.post(format!("/v1/payments/{id}/capture"))).await
     }
@@ -56,8 +60,16 @@ impl Upstream<'_> {
         self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
     }
 
+    /// Takes no lock of the lock cluster, so that a purchase can be undone while the cluster is down. `unique` is correct beside
+    /// `raft` (decision 0024).
     pub(crate) async fn void(&self, id: &PurchaseId) -> Answer<PaymentView> {
-        self.send(self.billing.post(format!("/v1/payments/{id}/void"))).await
+        let mut context = self.context.clone();
+        if context.charge_strategy == Some(ChargeStrategy::Raft) {
+            context.charge_strategy = Some(ChargeStrategy::Unique);
+        }
+        Upstream { context: &context, ..*self }
+            .send(self.billing.post(format!("/v1/payments/{id}/void")))
+            .await
     }
 
     pub(crate) async fn refund(&self, id: &PurchaseId, refund: &RefundPayment) -> Answer<RefundView> {

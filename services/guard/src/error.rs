@@ -29,6 +29,9 @@ impl GuardError {
     /// Every slug (the name of a problem, for programs), for the description of an API.
     pub const SLUGS: [&'static str; 3] = ["lock-wait-timeout", "lock-unavailable", "strategy-unavailable"];
 
+    /// The member of a problem which says that no retry succeeds until the settings of the service are changed.
+    pub const PERMANENT: &'static str = "permanent";
+
     /// The slug and the detail for the client, and when a retry makes sense. The status is always 503.
     pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {
         let (soon, later) = (Duration::from_secs(1), Duration::from_secs(60));
@@ -75,6 +78,12 @@ impl From<GuardError> for Problem {
     fn from(error: GuardError) -> Self {
         error.log();
         let (slug, detail, retry_after) = error.answer();
-        Self::busy(slug, retry_after).detail(detail)
+        let problem = Self::busy(slug, retry_after).detail(detail);
+        match error {
+            GuardError::NotConfigured(_) | GuardError::LockRefused => {
+                problem.with(GuardError::PERMANENT, true)
+            }
+            _ => problem,
+        }
     }
 }

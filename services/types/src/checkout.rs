@@ -28,7 +28,7 @@ pub enum PurchaseStatus {
     Completed,
     /// Ended without tickets and without a charge.
     Rejected,
-    /// Completed, then cancelled: by the buyer, with a refund, or because the money could not be captured. Its seats are not sold again.
+    /// Completed, then cancelled: by the buyer, with a refund, or because the money could not be captured. Its tickets are invalid.
     Cancelled,
 }
 

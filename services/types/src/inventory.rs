@@ -1,5 +1,7 @@
 //! Requests and answers of inventory.
 
+use std::ops::Not;
+
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -25,10 +27,20 @@ pub struct CreateEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(alias = "maxPerBuyer", alias = "MaxPerBuyer", alias = "max-per-buyer", alias = "maxperbuyer")]
     pub max_per_buyer: Option<MaxPerBuyer>,
+    /// Whether the seats of a cancelled purchase are sold again.
+    #[serde(default, deserialize_with = "false_if_null", skip_serializing_if = "Not::not")]
+    #[serde(alias = "resellCancelled", alias = "ResellCancelled", alias = "resell-cancelled")]
+    #[serde(alias = "resell_canceled", alias = "resellCanceled")]
+    #[schema(value_type = Option<bool>)]
+    pub resell_cancelled: bool,
 }
 
 fn id_or_random<'de, D: serde::Deserializer<'de>>(id: D) -> Result<EventId, D::Error> {
     Ok(Option::deserialize(id)?.unwrap_or_else(EventId::random))
+}
+
+fn false_if_null<'de, D: serde::Deserializer<'de>>(flag: D) -> Result<bool, D::Error> {
+    Ok(Option::deserialize(flag)?.unwrap_or_default())
 }
 
 /// Whether an event has seats.
@@ -57,12 +69,18 @@ pub struct EventView {
     pub price: Money,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_per_buyer: Option<i64>,
+    /// Whether the seats of a cancelled purchase are sold again.
+    #[serde(default)]
+    pub resell_cancelled: bool,
     /// The counter that the critical section reads and writes.
     pub available: i64,
     /// Seats in holds that are placed.
     pub held: i64,
-    /// Tickets.
+    /// Tickets, without those in `returned`.
     pub sold: i64,
+    /// Cancelled tickets whose seats have become free again.
+    #[serde(default)]
+    pub returned: i64,
     /// `sold − capacity` when positive.
     pub oversold: i64,
     pub availability: Availability,
@@ -115,6 +133,11 @@ pub struct Ticket {
     #[sqlx(rename = "ticket_id")]
     pub id: TicketId,
     pub event_id: EventId,
+    /// True if its purchase is cancelled, otherwise missing. Only `GET /v1/purchases/{id}` and a cancellation show it: a retry
+    /// gets the first answer.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    #[sqlx(skip)]
+    pub invalid: bool,
 }
 
 /// `POST /v1/holds/{id}/confirm`: the tickets of a hold.
@@ -133,7 +156,7 @@ pub struct ShortLine {
     pub requested: u32,
     /// Seats that were free.
     pub available: i64,
-    /// Whether a placed hold may still return some.
+    /// Whether some may still return: from a placed hold, or from a cancellation if the event has `resell_cancelled`.
     pub may_return: bool,
 }
 

@@ -52,6 +52,7 @@ async function create(submit) {
       capacity: Number(form.capacity.value),
       price: { amount_minor: price.minor, currency },
       ...(form.max_per_buyer.value ? { max_per_buyer: Number(form.max_per_buyer.value) } : {}),
+      resell_cancelled: form.resell_cancelled.checked,
     },
   });
   // Without a clear answer, the event may exist. Then the next try must use the same id.

@@ -30,6 +30,7 @@ export const WORKBENCH = {
   "This price is too high.": "Este precio es demasiado alto.",
   "Write a whole number without separators, such as 1000.": "Escribe un número entero sin separadores, por ejemplo 1000.",
   "Currency": "Moneda",
+  "Sell cancelled seats again": "Revender los asientos cancelados",
   "Limit per buyer": "Límite por comprador",
   "Buyer": "Comprador",
   "Tickets": "Boletos",

@@ -9,7 +9,8 @@ use ticketing_types::CallContext;
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
+use guard::GuardError;
 use service_db::is_outcome_unknown;
 use service_kit::Attempts;
 use service_kit::traces;
@@ -17,7 +18,7 @@ use tracing::Instrument as _;
 
 use super::Checkout;
 use super::purchase::{Purchase, now};
-use super::saga::{Outcome, State};
+use super::saga::{Outcome, Rejection, State};
 use super::stepping::breakpoint_before_charge;
 
 /// Behind each step of a purchase: the step is done, and not saved.
@@ -25,6 +26,9 @@ pub const AFTER_HOLD: &str = "checkout.after-hold";
 pub const AFTER_AUTHORIZE: &str = "checkout.after-authorize";
 pub const AFTER_CONFIRM: &str = "checkout.after-confirm";
 pub const AFTER_CAPTURE: &str = "checkout.after-capture";
+
+/// Up to this age, a purchase that was taken over retries a lock that it does not get.
+const LOCK_RETRIES_WITHIN: TimeDelta = TimeDelta::seconds(30);
 
 impl Checkout {
     /// Drives a purchase until it is over, or until only its money must be captured. Returns `false` if a step had no answer
@@ -59,11 +63,14 @@ impl Checkout {
             if must_save && self.capture_later(purchase, &context) {
                 return true;
             }
-            let went_forward = purchase.saga.goes_forward();
-            let outcome = self.execute_step(purchase, &context).await;
+            let before = purchase.saga.state();
+            let outcome = match self.execute_step(purchase, &context).await {
+                Outcome::Busy(why) if will_not_get_its_lock(purchase, &why) => Outcome::Rejected(why),
+                outcome => outcome,
+            };
             let is_decided = matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_));
             purchase.saga.record(outcome);
-            must_save = went_forward && !purchase.saga.goes_forward() || purchase.saga.is_over();
+            must_save = purchase.saga.must_be_saved(before);
             if is_decided {
                 attempts = attempts_until_deadline();
             } else if !must_save && (self.shutdown.is_cancelled() || !attempts.again().await) {
@@ -137,4 +144,15 @@ impl Checkout {
             (purchase.answer_status, purchase.answer_body) = (Some(status.into()), Some(body));
         }
     }
+}
+
+/// Whether a purchase that was taken over is undone, because its lock service is not configured, or has failed for too long.
+/// Undoing needs no lock. The first driver does not decide this: its buyer gets 503 or 202, and can retry.
+fn will_not_get_its_lock(purchase: &Purchase, why: &Rejection) -> bool {
+    // Negative if the clock was set back.
+    let age = now() - purchase.created_at;
+    purchase.claim_no > 1
+        && purchase.saga.goes_forward()
+        && GuardError::SLUGS.contains(&why.slug.as_str())
+        && (why.members.contains_key(GuardError::PERMANENT) || age.abs() > LOCK_RETRIES_WITHIN)
 }

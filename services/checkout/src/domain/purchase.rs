@@ -4,6 +4,7 @@ use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::{BuyTickets, PurchaseTimings, PurchaseView};
+use ticketing_types::inventory::Ticket;
 use ticketing_types::{
     Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy, idempotency,
 };
@@ -126,13 +127,24 @@ impl Purchase {
         }
     }
 
+    /// Prepares a purchase that was read from the database for its next driver.
+    pub(crate) fn resume(mut self) -> Self {
+        self.saga = self.saga.resume();
+        // The saga has gone back to get its price, which the answer lacks, too.
+        if self.saga.goes_forward() {
+            (self.answer_status, self.answer_body) = (None, None);
+        }
+        self
+    }
+
     pub fn view(&self) -> PurchaseView {
+        let ticket = |ticket: &Ticket| Ticket { invalid: self.saga.has_invalid_tickets(), ..ticket.clone() };
         PurchaseView {
             id: self.id.clone(),
             status: self.saga.status(),
             buyer: self.order.buyer.clone(),
             items: self.order.items.clone(),
-            tickets: self.saga.tickets().to_vec(),
+            tickets: self.saga.tickets().iter().map(ticket).collect(),
             amount: self.saga.amount(),
             reason: self.saga.rejection().map(|why| why.slug.clone()),
             charge_strategy: Some(self.terms.charge_strategy),

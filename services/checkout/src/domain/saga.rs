@@ -21,8 +21,8 @@
 //!   rejected ◀── void payment
 //! ```
 //!
-//! Before the pivot everything can be undone. After it the seats stay sold. If the capture is refused, the tickets are revoked,
-//! and the purchase ends as cancelled.
+//! Before the pivot everything can be undone. After it the tickets exist, and can only be made invalid. If the capture is refused,
+//! the tickets are revoked, and the purchase ends as cancelled.
 //!
 //! # Rules
 //!
@@ -32,7 +32,7 @@
 //!    purchase is completed. This is true also while two drivers work on one purchase.
 //! 3. **What may have been done is undone, too.** That also closes the ids, so a delayed request has no effect.
 //! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so after a crash a purchase
-//!    repeats its steps since the last save. Only the pivot, a turn ([`Saga::goes_forward`]) and the end are saved.
+//!    repeats its steps since the last save. Only the pivot, a turn and the end are saved ([`Saga::must_be_saved`]).
 //!
 //! The tests drive the machine through a simulated world: they fail, repeat and crash at every step, and let an old driver
 //! continue beside the new one.
@@ -85,10 +85,16 @@ pub enum State {
     RevokingTickets,
 }
 
+impl State {
+    fn goes_forward(self) -> bool {
+        matches!(self, Self::PlacingHold | Self::Authorizing | Self::ConfirmingHold)
+    }
+}
+
 /// The outcome of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// Done, now or by an earlier try. Holding seats returns their price, confirming them the tickets.
+    /// Done, now or by an earlier try. Holding seats returns their price, confirming them the tickets and the price.
     Done { amount: Option<Money>, tickets: Vec<Ticket> },
     /// Refused. A retry would be refused again.
     Rejected(Rejection),
@@ -121,6 +127,10 @@ impl Saga {
 
     /// Marks a saga that was read from the database: its last driver may have executed this step and later ones (rule 4).
     pub fn resume(mut self) -> Self {
+        // Version 0.2 could save a sale without its price. Confirming the hold again returns both.
+        if self.amount.is_none() && !self.tickets.is_empty() {
+            self = Self { state: State::ConfirmingHold, ..Self::default() };
+        }
         self.maybe_done |= self.goes_forward();
         self
     }
@@ -128,7 +138,14 @@ impl Saga {
     /// Whether the services can repeat how far the purchase has come. If it is sold, is being undone or refunded, or has ended,
     /// it must be saved before the next step.
     pub fn goes_forward(&self) -> bool {
-        matches!(self.state, State::PlacingHold | State::Authorizing | State::ConfirmingHold)
+        self.state.goes_forward()
+    }
+
+    /// Whether the step from the state `before` to this one must be saved before the next step (rule 4).
+    pub fn must_be_saved(&self, before: State) -> bool {
+        // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not see them as valid.
+        let begins_to_revoke = (before, self.state) == (State::Capturing, State::RevokingTickets);
+        before.goes_forward() && !self.goes_forward() || begins_to_revoke || self.is_over()
     }
 
     pub fn is_over(&self) -> bool {
@@ -159,7 +176,7 @@ impl Saga {
                     self.authorized = self.maybe_done || self.state == State::ConfirmingHold;
                     self.turn(State::ReleasingHold, why);
                 }
-                // The hold is confirmed. Confirming it again returns its tickets.
+                // The hold is confirmed. Confirming it again returns its tickets and their price.
                 State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
                 State::Capturing => self.turn(State::RevokingTickets, why),
                 // These steps cannot be refused and not be undone. The purchase stays unfinished, and the step is repeated.
@@ -212,6 +229,11 @@ impl Saga {
 
     pub fn tickets(&self) -> &[Ticket] {
         &self.tickets
+    }
+
+    /// Whether the tickets are cancelled, or are about to be.
+    pub fn has_invalid_tickets(&self) -> bool {
+        matches!(self.state, State::Refunding | State::RevokingTickets | State::Cancelled)
     }
 
     /// Why the purchase is rejected, or is being undone.

@@ -18,6 +18,8 @@ use crate::upstream::Upstream;
 /// Before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
+/// Inventory's answer if it has lost its lock before it could write.
+const STALE: &str = "stale-fencing-token";
 /// Retries of a hold whose lock was lost each time.
 const STALE_RETRIES_MAX: u32 = 2;
 
@@ -29,10 +31,7 @@ impl Checkout {
         let result = match state {
             State::PlacingHold => return self.place_hold(purchase, context).await,
             State::Authorizing => self.authorize(purchase, context).await.map(|_| done(None)),
-            State::ConfirmingHold => upstream
-                .confirm_hold(id)
-                .await
-                .map(|hold| Outcome::Done { amount: None, tickets: hold.tickets }),
+            State::ConfirmingHold => confirm(&upstream, purchase).await,
             State::Capturing => upstream.capture(id).await.map(|payment| done(payment.amount)),
             State::ReleasingHold => upstream.release_hold(id).await.map(|()| done(None)),
             State::VoidingPayment => upstream.void(id).await.map(|_| done(None)),
@@ -88,10 +87,8 @@ impl Checkout {
                     timings.available_read = hold.timings.available_read;
                     return done(Some(hold.amount));
                 }
-                // Inventory lost its lock before it could write. A retry acquires the lock again.
-                Err(error) if error.slug() == "stale-fencing-token" && stale < STALE_RETRIES_MAX => {
-                    stale += 1
-                }
+                // A retry acquires the lock again.
+                Err(error) if error.slug() == STALE && stale < STALE_RETRIES_MAX => stale += 1,
                 Err(error) => {
                     self.sold_out.learn(&error);
                     return failed(State::PlacingHold, error);
@@ -99,6 +96,16 @@ impl Checkout {
             }
         }
     }
+}
+
+async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Result<Outcome, CallError> {
+    let tickets = upstream.confirm_hold(&purchase.id).await?.tickets;
+    // A driver that wanted to undo the purchase has skipped the step that returns the price.
+    let amount = match purchase.saga.amount() {
+        None => upstream.payment(&purchase.id).await?.amount,
+        known => known,
+    };
+    Ok(Outcome::Done { amount, tickets })
 }
 
 async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Result<RefundView, CallError> {
@@ -116,7 +123,7 @@ fn done(amount: Option<Money>) -> Outcome {
 fn failed(state: State, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
     let is_final = match (state, error.slug()) {
-        (_, "stale-fencing-token") => false,
+        (_, STALE) => false,
         (State::PlacingHold | State::Authorizing, _) => true,
         // Only inventory's decision about the hold turns the purchase around. An earlier try may have been confirmed, and
         // another refusal (a wrong route, a request that was not understood) says nothing about that.
@@ -128,7 +135,12 @@ fn failed(state: State, error: CallError) -> Outcome {
     match error {
         CallError::Unknown { .. } => Outcome::Unknown,
         CallError::Refused { problem, .. } if is_final => Outcome::Rejected(rejection(&problem)),
-        CallError::Refused { ref problem, .. } if problem.slug != "stale-fencing-token" => {
+        // For the buyer this is no conflict: nothing was done, and the same request can succeed.
+        CallError::Refused { problem, .. } if problem.slug == STALE => Outcome::Busy(Rejection::new(
+            "lock-unavailable",
+            "the lock was lost during each try; no seats were held",
+        )),
+        CallError::Refused { .. } => {
             tracing::error!(%error, step = ?state, "a step was refused that cannot be refused");
             Outcome::Unknown
         }

@@ -101,7 +101,7 @@ pub(super) async fn get(
     Ok(Json(purchase.ok_or(CheckoutError::NotFound)?.view()))
 }
 
-/// Cancel a purchase. Before the tickets exist it is undone; afterwards it is refunded in full, and its seats are not sold again.
+/// Cancel a purchase. Before the tickets exist it is undone; afterwards it is refunded in full, and its tickets are invalid.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),

@@ -157,12 +157,12 @@ impl Row {
                     && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
             });
         }
-        // The first answer stays, also after a cancellation. Some answers lack the amount or the charge strategy.
+        // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge strategy.
         *answer_status == Some(SOLD)
             && serde_json::from_str(body).is_ok_and(|sold: PurchaseView| {
                 (&sold.id, sold.status, &sold.buyer) == (id, PurchaseStatus::Completed, &order.buyer)
                     && (&sold.items, sold.tickets.as_slice()) == (&order.items, saga.tickets())
-                    && sold.amount.is_none_or(|amount| Some(amount) == saga.amount())
+                    && sold.amount == saga.amount()
                     && sold.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy)
             })
     }

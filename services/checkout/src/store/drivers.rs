@@ -53,7 +53,7 @@ impl Store {
             .fetch_optional(c)
             .await
         )?;
-        Ok(claimed.map(|purchase| Purchase { saga: purchase.saga.clone().resume(), ..purchase }))
+        Ok(claimed.map(Purchase::resume))
     }
 
     /// Returns unfinished purchases whose claim has run out, the oldest claim first.

@@ -112,7 +112,8 @@ for_each_engine! {
         for _ in 0..3 {
             shop.world.next(Call::PlaceHold, Trouble::Stale);
         }
-        assert_eq!(shop.buy("k-2", &order("ann", 1)).await.status, 503);
+        let refused = shop.buy("k-2", &order("ann", 1)).await;
+        assert_eq!((refused.status, refused.slug().as_str()), (503, "lock-unavailable"));
     }
 
     async fn a_hold_that_ran_out_before_the_pivot_voids_the_payment(db: TestDb) {

@@ -18,7 +18,7 @@ pub(crate) struct Stock {
     pub(crate) fencing_token: i64,
     /// Seats of this event that the buyer holds or owns; 0 if the event has no limit.
     pub(crate) held_or_owned: i64,
-    /// Whether the cart wants more than is free, and a placed hold may return some.
+    /// Whether the cart wants more than is free, and a placed hold or a cancellation may return some.
     pub(crate) may_return: bool,
     /// Whether the id of the hold is in use.
     pub(crate) hold_exists: bool,

@@ -45,7 +45,8 @@ impl Inventory {
         }
     }
 
-    /// Cancels the tickets of a hold: they no longer count against the buyer's limit. The seats stay sold.
+    /// Cancels the tickets of a hold: they no longer count against the buyer's limit. Their seats return to the events that
+    /// sell them again, as those of a released hold do.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId) -> Result<(), InventoryError> {
         match self.store.cancel_tickets(id, store::now()).await? {
             true => Ok(()),
@@ -55,6 +56,7 @@ impl Inventory {
 
     /// Returns the seats of all holds whose time is over.
     pub(crate) async fn expire(&self) -> sqlx::Result<()> {
+        self.store.restart_holds_from_the_future(store::now(), HOLDS_PER_TRANSACTION).await?;
         while self.store.expire(store::now(), HOLDS_PER_TRANSACTION).await? > 0 {}
         Ok(())
     }

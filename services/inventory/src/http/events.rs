@@ -52,6 +52,7 @@ pub(super) async fn create(
     let is_same = event.name == request.name.as_str()
         && event.capacity == i64::from(request.capacity.get())
         && event.price == request.price
+        && event.resell_cancelled == request.resell_cancelled
         && event.max_per_buyer == request.max_per_buyer.map(|limit| i64::from(limit.get()));
     if is_same { Ok((StatusCode::OK, Json(event))) } else { Err(InventoryError::EventExists.into()) }
 }

@@ -61,7 +61,7 @@ pub(super) async fn confirm(
     Ok(Json(state.inventory.confirm(id, &context).await?))
 }
 
-/// Cancel the tickets of a hold. The seats stay sold, and the tickets no longer count against the buyer's limit.
+/// Cancel the tickets of a hold. They do not count against the buyer's limit, and events with `resell_cancelled` get their seats back.
 #[utoipa::path(
     post, path = "/v1/holds/{id}/cancel", tag = "inventory", params(("id" = HoldId, Path, description = "Chosen by the client")),
     responses(

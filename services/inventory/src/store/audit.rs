@@ -70,7 +70,7 @@ impl Store {
 
             let rows = sqlx::query_as(HOLDS).bind(id).fetch_all(&mut *c).await?;
             let holds = holds(rows, &accepted_tokens, &mut conflicts);
-            if holds.iter().map(|hold| hold.tickets).sum::<i64>() != event.sold {
+            if holds.iter().map(|hold| hold.tickets).sum::<i64>() != event.sold + event.returned {
                 let ids: Vec<String> = sqlx::query_scalar(TICKETS_WITHOUT_HOLD).bind(id).fetch_all(&mut *c).await?;
                 conflicts.extend(ids.iter().map(|id| format!("{id} has a ticket, but no seat in the table hold_item")));
             }
@@ -82,8 +82,8 @@ impl Store {
 /// Returns [`EVENT`] with stand-ins for the two texts that can be damaged, so that the audit still gets the numbers.
 fn numbers_of_event() -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
-        "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, available, held, sold, oversold,
-            availability, $2 as created_at from ({EVENT}) as damaged"
+        "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, resell_cancelled, available, held,
+            sold, returned, oversold,            availability, $2 as created_at from ({EVENT}) as damaged"
     ))
 }
 

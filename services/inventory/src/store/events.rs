@@ -8,18 +8,22 @@ use ticketing_types::stepping::Row;
 
 use super::Store;
 
-/// One statement, so that `available` and the two counts are of the same moment.
+/// One statement, so that `available` and the counts are of the same moment.
 macro_rules! select_event {
     ($which:literal) => {
         concat!(
-            "select *,
-                case when sold > capacity then sold - capacity else 0 end as oversold,
+            "select *, tickets - returned as sold,
+                case when tickets - returned > capacity then tickets - returned - capacity else 0 end as oversold,
                 case when available > 0 then 'available' when held > 0 then 'reserved' else 'sold_out' end as availability
            from (select e.*,
                     (select cast(coalesce(sum(i.quantity), 0) as bigint)
                        from hold h cross join hold_item i
                       where h.status = 'placed' and i.hold_id = h.hold_id and i.event_id = e.event_id) as held,
-                    (select count(*) from ticket t where t.event_id = e.event_id) as sold
+                    (select count(*) from ticket t where t.event_id = e.event_id) as tickets,
+                    case when e.resell_cancelled then (
+                        select count(*) from ticket t cross join hold h
+                         where t.event_id = e.event_id and h.hold_id = t.hold_id and h.cancelled_at is not null
+                    ) else 0 end as returned
                    from event e ",
             $which,
             ") as counted"
@@ -34,8 +38,8 @@ impl Store {
     /// Inserts an event; `false` if its id is used.
     pub(crate) async fn insert_event(&self, event: &CreateEvent, now: DateTime<Utc>) -> sqlx::Result<bool> {
         const INSERT: &str = "insert into event
-                (event_id, name, capacity, available, amount_minor, currency, max_per_buyer, created_at)
-             values ($1, $2, $3, $3, $4, $5, $6, $7) on conflict (event_id) do nothing";
+                (event_id, name, capacity, available, amount_minor, currency, max_per_buyer, resell_cancelled, created_at)
+             values ($1, $2, $3, $3, $4, $5, $6, $7, $8) on conflict (event_id) do nothing";
         let inserted = with_writer!(self.db, c => sqlx::query(INSERT)
             .bind(&event.id)
             .bind(&event.name)
@@ -43,6 +47,7 @@ impl Store {
             .bind(event.price.amount_minor())
             .bind(event.price.currency().code())
             .bind(event.max_per_buyer.map(|limit| i64::from(limit.get())))
+            .bind(event.resell_cancelled)
             .bind(now)
             .execute(c)
             .await

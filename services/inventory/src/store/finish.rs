@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use service_db::{Db, Tx, with_reader, with_tx, with_writer};
 use sqlx::types::Json;
 use ticketing_types::inventory::Ticket;
@@ -17,6 +17,13 @@ use ticketing_types::{EventId, HoldId, Strategy, TicketId};
 use uuid::Uuid;
 
 use super::{PerEngine, Store, now};
+
+/// By how much the clocks of two instances may differ.
+const CLOCKS_DIFFER_MAX: TimeDelta = TimeDelta::seconds(5);
+
+/// Returns `$2` seats to the event `$1`.
+pub(super) const RETURN: &str =
+    "update event set available = available + $2, version = version + 1 where event_id = $1";
 
 /// Gives the holds in `$1` (a JSON object with their ids as keys) the status `$3` at the time `$2`, if they are placed, and runs
 /// `$select` over their lines `i`. A hold can be confirmed until its time is over, can expire from then on, and can be released
@@ -64,7 +71,7 @@ pub(super) async fn confirm(db: &Db, ids: &[HoldId]) -> sqlx::Result<Vec<Vec<Tic
     rows.sort_unstable();
     let mut tickets: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (hold_id, id, event_id) in rows {
-        tickets.entry(hold_id).or_default().push(Ticket { id, event_id });
+        tickets.entry(hold_id).or_default().push(Ticket { id, event_id, invalid: false });
     }
     Ok(ids.iter().map(|id| tickets.remove(id).unwrap_or_default()).collect())
 }
@@ -98,13 +105,24 @@ impl Store {
         released.await
     }
 
-    /// Cancels the tickets of a confirmed hold; `false` if it has none.
-    pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
-        const CANCEL: &str = "update hold set cancelled_at = coalesce(cancelled_at, $2) where hold_id = $1 and status = 'confirmed'";
-        let cancelled = with_writer!(self.db, c => {
-            sqlx::query(CANCEL).bind(id).bind(now).execute(c).await.map(|done| done.rows_affected())
+    /// Lets the time of holds begin again that were placed after `now`: the clock was set back since.
+    pub(crate) async fn restart_holds_from_the_future(
+        &self,
+        now: DateTime<Utc>,
+        limit: u32,
+    ) -> sqlx::Result<()> {
+        const FIND: &str = "select hold_id, created_at, expires_at from hold
+            where status = 'placed' and expires_at > $1 and created_at > $1 limit $2";
+        const RESTART: &str =
+            "update hold set created_at = $2, expires_at = $3 where hold_id = $1 and status = 'placed'";
+        let holds: Vec<(HoldId, DateTime<Utc>, DateTime<Utc>)> = with_reader!(self.db, c => {
+            sqlx::query_as(FIND).bind(now + CLOCKS_DIFFER_MAX).bind(i64::from(limit)).fetch_all(c).await
         })?;
-        Ok(cancelled == 1)
+        for (id, created_at, expires_at) in &holds {
+            let expires_at = now + (*expires_at - created_at);
+            with_writer!(self.db, c => sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop))?;
+        }
+        Ok(())
     }
 
     /// Ends at most `limit` holds whose time is over, and returns their stock. Returns how many there were.
@@ -135,8 +153,6 @@ async fn end(
     status: &str,
     now: DateTime<Utc>,
 ) -> sqlx::Result<usize> {
-    const RETURN: &str =
-        "update event set available = available + $2, version = version + 1 where event_id = $1";
     let ending: BTreeMap<_, _> = ids.iter().map(|id| (id, "")).collect();
     let lines: Vec<(HoldId, EventId, i64)> = with_tx!(tx, c => {
         sqlx::query_as(end_sql).bind(Json(&ending)).bind(now).bind(status).fetch_all(c).await

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | [`section`] | the read and the write of the critical section |
 //! | [`finish`] | confirm, release, expire |
+//! | [`cancel`] | cancels tickets |
 //! | [`events`] | events |
 //! | [`audit`] | what the audit reads |
 
 mod audit;
+mod cancel;
 mod events;
 mod finish;
 mod section;

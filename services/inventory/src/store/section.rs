@@ -49,10 +49,10 @@ pub(super) const READ: &str = "
             where h.buyer = $2 and h.status in ('placed', 'confirmed') and h.cancelled_at is null
               and i.hold_id = h.hold_id and i.event_id = e.event_id
         ) end as held_or_owned,
-        e.available < $4 and exists (
+        e.available < $4 and (e.resell_cancelled or exists (
             select 1 from hold h cross join hold_item i
             where h.status = 'placed' and i.hold_id = h.hold_id and i.event_id = e.event_id
-        ) as may_return,
+        )) as may_return,
         exists (select 1 from hold h where h.hold_id = $3) as hold_exists
     from event e where e.event_id = $1";
 

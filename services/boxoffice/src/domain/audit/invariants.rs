@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::PaymentStatus;
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
-use ticketing_types::inventory::HoldStatus;
+use ticketing_types::inventory::{HoldRecord, HoldStatus};
 
 use super::agreement::records_agree;
 use super::findings::{name, plural};
@@ -52,10 +52,12 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
         if sold > capacity {
             findings.wrong(format!("{sold} tickets for {capacity} seats: {} too many", sold - capacity));
         }
-        let have_tickets = |purchase: &&PurchaseRecord| {
-            matches!(purchase.status, PurchaseStatus::Completed | PurchaseStatus::Cancelled)
+        let have_seats = |purchase: &&PurchaseRecord| match purchase.status {
+            PurchaseStatus::Completed => true,
+            PurchaseStatus::Cancelled => !event.resell_cancelled,
+            PurchaseStatus::Pending | PurchaseStatus::Rejected => false,
         };
-        let finished: i64 = view.purchases().iter().filter(have_tickets).map(|p| p.quantity).sum();
+        let finished: i64 = view.purchases().iter().filter(have_seats).map(|p| p.quantity).sum();
         if view.records.checkout.is_some() && sold != finished {
             let what = format!("there are {sold} tickets, but finished purchases have {finished}");
             findings.differ(view.at_rest(), what);
@@ -215,8 +217,16 @@ fn each_hold_ends_once(view: &View<'_>) -> Invariant {
         let placed = view.holds().iter().filter(|hold| hold.status == HoldStatus::Placed);
         let held: i64 = placed.map(|hold| hold.quantity).sum();
         let tickets: i64 = view.holds().iter().map(|hold| hold.tickets).sum();
-        // Inventory reads both at one moment.
-        for (what, counted, sum) in [("held", event.held, held), ("sold", event.sold, tickets)] {
+        let is_cancelled =
+            |hold: &&HoldRecord| hold.details.as_ref().is_some_and(|details| details.is_cancelled);
+        let cancelled = view.holds().iter().filter(is_cancelled).map(|hold| hold.tickets);
+        let returned: i64 = if event.resell_cancelled { cancelled.sum() } else { 0 };
+        // Inventory reads all of them at one moment.
+        for (what, counted, sum) in [
+            ("held", event.held, held),
+            ("sold", event.sold, tickets - returned),
+            ("returned", event.returned, returned),
+        ] {
             if counted != sum {
                 findings.wrong(format!("{counted} seats are {what}, but the holds add up to {sum}"));
             }
@@ -259,6 +269,6 @@ fn no_free_seat_refused(view: &View<'_>) -> Invariant {
     findings.verdict(match (left, refused) {
         (0, _) => "every seat is sold".to_owned(),
         (_, 0) => format!("{seats} left, and no buyer was refused"),
-        _ => format!("{seats} left; they were on hold, or too few, when buyers of {refused} were refused"),
+        _ => format!("{seats} left; they were taken, or too few, when buyers of {refused} were refused"),
     })
 }

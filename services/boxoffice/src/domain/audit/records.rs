@@ -217,7 +217,7 @@ impl<'a> View<'a> {
         self.purchases().iter().filter(refused).map(|purchase| purchase.quantity)
     }
 
-    /// Counts the free seats that were refused to buyers. A seat that was on hold for a while was not free: a buyer who was
+    /// Counts the free seats that were refused to buyers. A seat that was on hold or sold for a while was not free: a buyer who was
     /// refused meanwhile was refused rightly. So is a buyer of two when one seat is left.
     pub(super) fn undersold(&self) -> i64 {
         let Some(inventory) = self.records.inventory.as_ref().filter(|_| self.at_rest()) else {
@@ -225,7 +225,8 @@ impl<'a> View<'a> {
         };
         let returned = |hold: &&HoldRecord| matches!(hold.status, HoldStatus::Released | HoldStatus::Expired);
         let returned: i64 = self.holds().iter().filter(returned).map(|hold| hold.quantity).sum();
-        let always_free = inventory.event.capacity - inventory.event.sold - returned;
+        let always_free =
+            inventory.event.capacity - inventory.event.sold - inventory.event.returned - returned;
         let refused: i64 = self.refused().filter(|&quantity| quantity <= always_free).sum();
         refused.min(always_free).max(0)
     }

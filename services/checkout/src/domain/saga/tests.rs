@@ -42,9 +42,9 @@ fn take_step(saga: &mut Saga, world: &mut World, weather: Weather) -> Option<boo
     if saga.is_over() {
         return None;
     }
-    let forward = saga.goes_forward();
+    let before = saga.state();
     saga.record(world.take(saga.state(), weather));
-    Some(saga.is_over() || forward && !saga.goes_forward())
+    Some(saga.must_be_saved(before))
 }
 
 /// Drives a purchase to its end. `weather(n)` is that of the n-th step. `cancel_before` cancels before the n-th step:
@@ -81,7 +81,10 @@ fn drive_beside(
         begins = crash == Crash::During(steps);
         match take_step(&mut saga, &mut world, weather(steps)) {
             _ if begins => {}
-            Some(true) => saved = write(&saga),
+            Some(true) => {
+                assert!(saga.tickets().is_empty() || saga.amount().is_some(), "a sale without its price");
+                saved = write(&saga);
+            }
             Some(false) => {}
             None => {
                 assert_eq!(read(&saved), saga);
@@ -211,6 +214,17 @@ fn a_purchase_found_after_a_crash_is_undone_only_if_its_hold_is_not_confirmed() 
     assert_eq!((found.status(), found.amount()), (PurchaseStatus::Completed, Some(price())));
     assert!(found.cancel());
     assert_eq!(found.state(), State::Refunding);
+}
+
+#[test]
+fn tickets_are_saved_as_invalid_before_they_are_revoked() {
+    let (mut saga, mut world) = (Saga::default(), World::new());
+    while saga.state() != State::Capturing {
+        take_step(&mut saga, &mut world, Weather::Fair);
+    }
+    assert!(!saga.has_invalid_tickets());
+    assert_eq!(take_step(&mut saga, &mut world, Weather::Refused), Some(true));
+    assert_eq!((saga.state(), saga.has_invalid_tickets()), (State::RevokingTickets, true));
 }
 
 #[test]

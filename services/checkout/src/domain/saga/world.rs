@@ -198,7 +198,7 @@ impl World {
         }
         match step {
             State::PlacingHold | State::Capturing => done(Some(price())),
-            State::ConfirmingHold => Outcome::Done { amount: None, tickets: tickets() },
+            State::ConfirmingHold => Outcome::Done { amount: Some(price()), tickets: tickets() },
             _ => done(None),
         }
     }
@@ -239,6 +239,7 @@ pub(super) fn tickets() -> Vec<Ticket> {
         .map(|n| Ticket {
             id: TicketId::parse(format!("t-{n}")).expect("an id"),
             event_id: EventId::parse("gala").expect("an id"),
+            invalid: false,
         })
         .collect()
 }

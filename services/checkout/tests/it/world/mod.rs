@@ -121,7 +121,7 @@ impl World {
             .route("/v1/holds/{id}", put(services::place_hold).delete(services::release_hold))
             .route("/v1/holds/{id}/confirm", post(services::confirm_hold))
             .route("/v1/holds/{id}/cancel", post(services::cancel_tickets))
-            .route("/v1/payments/{id}", put(services::authorize))
+            .route("/v1/payments/{id}", put(services::authorize).get(services::payment))
             .route("/v1/payments/{id}/capture", post(services::capture))
             .route("/v1/captures", post(services::capture_many))
             .route("/v1/payments/{id}/void", post(services::void))
@@ -209,6 +209,8 @@ async fn trouble(State(world): State<World>, request: Request, next: middleware:
         ("POST", "capture" | "captures") => Call::Capture,
         ("POST", "void") => Call::Void,
         ("POST", "refunds") => Call::Refund,
+        // A read, which no test scripts.
+        ("GET", _) => return next.run(request).await,
         ("DELETE", _) => Call::ReleaseHold,
         _ if path.starts_with("/v1/holds") => Call::PlaceHold,
         _ => Call::Authorize,

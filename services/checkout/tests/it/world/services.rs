@@ -105,6 +105,10 @@ pub(super) async fn authorize(
     }
 }
 
+pub(super) async fn payment(State(world): State<World>, Path(id): Path<String>) -> Response {
+    view(&id, "authorized", &world.book().payments[&id])
+}
+
 pub(super) async fn capture(State(world): State<World>, Path(id): Path<String>) -> Response {
     let mut book = world.book();
     match book.payments.get_mut(&id) {

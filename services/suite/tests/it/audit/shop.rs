@@ -38,13 +38,13 @@ impl<'a> QuietShop<'a> {
     pub(super) async fn after_sale(db: &'a TestDb) -> Self {
         let mut shop = Self::start(db).await;
         let gala = shop.door.event_with("gala", json!({"max_per_buyer": 2})).await;
-        let ball =
-            shop.door.event_with("ball", json!({"price": {"amount_minor": 700, "currency": "EUR"}})).await;
+        let price = json!({"amount_minor": 700, "currency": "EUR"});
+        let ball = shop.door.event_with("ball", json!({"price": price, "resell_cancelled": true})).await;
 
         shop.buy("completed", "card_ok", &[("gala", 2)], None).await;
         shop.buy("two-events", "card_flaky", &[("gala", 1), ("ball", 1)], None).await;
         shop.buy("declined", "card_declined", &[("gala", 1)], None).await;
-        shop.buy("refunded", "card_ok", &[("gala", 1)], None).await;
+        shop.buy("refunded", "card_ok", &[("gala", 1), ("ball", 2)], None).await;
         shop.cancel("refunded", "cancelled").await;
         // With a fault, the request itself captures the money, and needs no worker when that is refused.
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;

@@ -48,6 +48,8 @@ pub(super) fn empty(capacity: i64) -> Records {
         capacity,
         price: Money::new(PRICE, Currency::parse("EUR").expect("a code")).expect("not negative"),
         max_per_buyer: None,
+        resell_cancelled: false,
+        returned: 0,
         available: capacity,
         held: 0,
         sold: 0,

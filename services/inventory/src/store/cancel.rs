@@ -1,0 +1,44 @@
+//! Cancels the tickets of a hold, and returns their seats to the events that sell them again (decision 0010).
+//!
+//! Only one transaction can set `cancelled_at`, and the same one returns the seats. So they return exactly once.
+
+use chrono::{DateTime, Utc};
+use service_db::with_tx;
+use ticketing_types::inventory::HoldStatus;
+use ticketing_types::{EventId, HoldId};
+
+use super::Store;
+use super::finish::RETURN;
+
+const CANCEL: &str =
+    "update hold set cancelled_at = $2 where hold_id = $1 and status = 'confirmed' and cancelled_at is null";
+
+const SEATS_TO_RETURN: &str = "
+    select i.event_id, i.quantity from hold_item i cross join event e
+    where i.hold_id = $1 and e.event_id = i.event_id and e.resell_cancelled";
+
+impl Store {
+    /// Cancels the tickets of a confirmed hold, unless they are cancelled. `false` if it has none.
+    pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
+        // First, because a hold that is confirmed stays confirmed. So the update can only miss a hold that is cancelled.
+        if self.find_hold(id).await?.is_none_or(|hold| hold.status != HoldStatus::Confirmed) {
+            return Ok(false);
+        }
+        let cancel = self.db.write(|mut tx| async move {
+            let cancelled = with_tx!(tx, c => {
+                sqlx::query(CANCEL).bind(id).bind(now).execute(c).await.map(|done| done.rows_affected())
+            })?;
+            if cancelled == 1 {
+                let mut seats: Vec<(EventId, i64)> =
+                    with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
+                // In the order of the event ids, as the section writes them, so that they cannot block each other.
+                seats.sort_unstable();
+                for (event_id, quantity) in &seats {
+                    with_tx!(tx, c => sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop))?;
+                }
+            }
+            Ok(tx.commit(true))
+        });
+        cancel.await
+    }
+}
