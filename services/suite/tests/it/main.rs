@@ -11,6 +11,9 @@
 //! | [`postgres`] | these three on PostgreSQL |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`processes`] | services as separate programs, killed in turn |
+//! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
+//! | [`neighbours`] | one buyer does not harm the others, and leaves nothing behind |
+//! | [`resale`] | events that sell the seats of cancelled purchases again |
 //! | [`paused_holder`] | a lock holder that is paused for longer than its session lives |
 //! | [`scene`] | two purchases that the presenter runs step by step |
 //! | [`live_log`] | the logs of the lock nodes and their majority, as the page gets them |
@@ -38,6 +41,7 @@ mod audit;
 mod bad_input;
 mod carts;
 mod crash;
+mod endings;
 mod exercise;
 mod keys;
 mod labs;
@@ -48,6 +52,7 @@ mod live_log;
 mod lock_token;
 mod mixed;
 mod money;
+mod neighbours;
 mod outages;
 mod oversell;
 mod paused_holder;
@@ -56,6 +61,7 @@ mod presenter_link;
 mod processes;
 mod public_port;
 mod releases;
+mod resale;
 mod retry_storm;
 mod scene;
 mod secured;

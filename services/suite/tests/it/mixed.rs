@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
@@ -54,4 +55,64 @@ async fn sells_every_seat_once(suite: AllInOne) {
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
     suite.stop().await;
+}
+
+/// The servers that the correct strategies need beside the lock cluster.
+pub(crate) struct Rivals {
+    etcd: LockServer,
+    consul: LockServer,
+}
+
+impl Rivals {
+    pub(crate) async fn start() -> Option<Self> {
+        let (etcd, consul) = tokio::join!(LockServer::start("etcd"), LockServer::start("consul"));
+        Some(Self { etcd: etcd?, consul: consul? })
+    }
+
+    /// Starts a suite with these servers. Returns it, and the correct strategies that it offers.
+    pub(crate) async fn suite(&self, db: TestDb) -> (AllInOne, Vec<Strategy>) {
+        let suite = AllInOne::start(Some(db), |config| {
+            config.rivals.etcd_urls = vec![self.etcd.url()];
+            config.rivals.consul_url = Some(self.consul.url());
+        })
+        .await;
+        let offered = suite.door.get("/v1/strategies").await.body["strategies"].take();
+        let mut strategies: Vec<Strategy> = serde_json::from_value(offered).unwrap();
+        strategies.retain(|strategy| strategy.promises());
+        assert!(strategies.len() >= 6, "{strategies:?}");
+        (suite, strategies)
+    }
+}
+
+testkit::for_each_engine! {
+    async fn no_pair_of_correct_strategies_refuses_a_buyer_or_counts_a_stale_token(db: TestDb) {
+        let Some(rivals) = Rivals::start().await else { return };
+        let (suite, strategies) = rivals.suite(db).await;
+        for (at, &one) in strategies.iter().enumerate() {
+            for &other in &strategies[at + 1..] {
+                pair_sells_every_seat_at_once(&suite, [one, other]).await;
+            }
+        }
+        suite.stop().await;
+    }
+}
+
+async fn pair_sells_every_seat_at_once(suite: &AllInOne, pair: [Strategy; 2]) {
+    let event = suite.door.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
+    let orders = (0..16).map(|index| buyers::Order {
+        idempotency_key: format!("{event}-{index}"),
+        // So that the sections of the two strategies overlap.
+        fault: Some("inventory.critical-section=delay=5ms".parse().unwrap()),
+        ..order(pair[index as usize % 2], "pair", index, &[(&event, 1)])
+    });
+    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::Once).records().await;
+    assert_eq!(
+        outcomes(&records).into_values().collect::<Vec<_>>(),
+        [12, 4],
+        "{event}: {:?}",
+        outcomes(&records)
+    );
+    let audit = suite.door.at_rest(&event, Duration::from_secs(30)).await;
+    assert_kept(&audit);
+    assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
 }

@@ -15,7 +15,7 @@ use crate::support::programs::{Programs, Wiring};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
-async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
+pub(crate) async fn start(door: &Door, challenge: &str, protection: &str, payment_key: &str) -> Reply {
     let setup = json!({ "challenge": challenge, "protection": protection, "payment_key": payment_key });
     send(door.request(Method::PUT, "/v1/scene").json(&setup)).await
 }
@@ -30,7 +30,7 @@ async fn scene_when(door: &Door, what: &str, is: impl Fn(&Value) -> bool) -> Val
 }
 
 /// Clicks, and waits for the effect of each click: `a` and `b` step, `x` lets the lock expire, `l` loses the reply.
-async fn click(door: &Door, clicks: &str) {
+pub(crate) async fn click(door: &Door, clicks: &str) {
     let is_still = |column: &Value| {
         let has_arrived = column["started"] == column["steps"].as_array().unwrap().len();
         column["answer"].is_string() || (has_arrived && column["keep_alive"] != "stopped")

@@ -11,7 +11,7 @@
 mod edits;
 mod shop;
 mod steady;
-mod tables;
+pub(crate) mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,10 +18,7 @@ const AUDITS: usize = 200;
 
 testkit::for_each_engine! {
     async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
-        let suite = match db.url().starts_with("sqlite") {
-            true => AllInOne::on_sqlite().await,
-            false => AllInOne::in_database(db).await,
-        };
+        let suite = AllInOne::in_database(db).await;
         let (door, gala) = (&suite.door, suite.door.event("gala", 10_000).await);
         // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
         let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));

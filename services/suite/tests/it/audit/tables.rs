@@ -81,13 +81,13 @@ impl Database {
     }
 }
 
-pub(super) enum Connection {
+pub(crate) enum Connection {
     Sqlite(SqliteConnection),
     Postgres(PgConnection),
 }
 
 impl Connection {
-    pub(super) async fn open(url: &str) -> Self {
+    pub(crate) async fn open(url: &str) -> Self {
         if url.starts_with("postgres") {
             return Self::Postgres(PgConnection::connect(url).await.unwrap());
         }
@@ -98,7 +98,7 @@ impl Connection {
     }
 
     /// Runs a query whose columns are all text.
-    pub(super) async fn texts(&mut self, sql: &str) -> Vec<Vec<Option<String>>> {
+    pub(crate) async fn texts(&mut self, sql: &str) -> Vec<Vec<Option<String>>> {
         macro_rules! on {
             ($connection:expr) => {{
                 let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all($connection).await.unwrap();

@@ -120,7 +120,7 @@ pub(super) async fn assert_node_continues(dir: &Path) {
 }
 
 /// Unpacks the shop of a release for the engine of `db`. Returns its folder, and the settings that open it.
-pub(super) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, SuiteConfig) {
+pub(crate) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, SuiteConfig) {
     let is_sqlite = db.url().starts_with("sqlite:");
     let dir = release.unpack(if is_sqlite { "sqlite" } else { "postgres" });
     let mut config = SuiteConfig::on_free_ports(dir.path()).unwrap();

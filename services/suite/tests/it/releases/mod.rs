@@ -2,7 +2,7 @@
 //!
 //! To add a release, run `fixtures/make` with its programs, and add a line at the end of this file.
 
-mod data;
+pub(crate) mod data;
 mod interface;
 mod interrupted;
 
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 /// A release, named by its commit.
 #[derive(Clone, Copy)]
-struct Release(&'static str);
+pub(crate) struct Release(pub(crate) &'static str);
 
 impl Release {
     fn file(self, name: &str) -> PathBuf {

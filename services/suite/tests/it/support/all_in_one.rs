@@ -1,6 +1,6 @@
 //! The suite in the process of the test.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use last_ticket::{Suite, SuiteConfig};
 use service_kit::Secret;
@@ -13,7 +13,8 @@ use super::{Door, free_ports};
 pub(crate) struct AllInOne {
     suite: Suite,
     pub(crate) door: Door,
-    dir: tempfile::TempDir,
+    data_dir: PathBuf,
+    _dir: tempfile::TempDir,
     db: Option<TestDb>,
 }
 
@@ -41,7 +42,8 @@ impl AllInOne {
         Self::with(|config| config.lock_token = Some(lock_token)).await
     }
 
-    async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut SuiteConfig)) -> Self {
+    /// A suite in this database, with other settings.
+    pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut SuiteConfig)) -> Self {
         // A burst logs too much to read, unless it is asked for.
         if std::env::var_os("RUST_LOG").is_some() {
             let format = service_kit::LogFormat::Human;
@@ -50,16 +52,19 @@ impl AllInOne {
         }
         service_kit::limits::raise_nofile();
         let dir = tempfile::tempdir().unwrap();
+        // On SQLite, the files of the services are then those that `TestDb::url_for` names.
+        let file = db.as_ref().and_then(|db| db.url().strip_prefix("sqlite://"));
+        let data_dir = file.and_then(|file| Path::new(file).parent()).unwrap_or(dir.path()).to_owned();
         let mut config = SuiteConfig {
-            data_dir: dir.path().to_owned(),
+            data_dir: data_dir.clone(),
             ports: free_ports(),
-            database_url: db.as_ref().map(|db| db.url().to_owned()),
+            database_url: db.as_ref().filter(|_| file.is_none()).map(|db| db.url().to_owned()),
             ..service_kit::args::defaults()
         };
         adjust(&mut config);
         let door = Door::at(&config.ports);
         let suite = Suite::start(config, CancellationToken::new()).await.expect("the suite starts");
-        Self { suite, door, dir, db }
+        Self { suite, door, data_dir, _dir: dir, db }
     }
 
     /// The database on PostgreSQL.
@@ -69,7 +74,7 @@ impl AllInOne {
 
     /// The folder of the databases.
     pub(crate) fn data_dir(&self) -> &Path {
-        self.dir.path()
+        &self.data_dir
     }
 
     pub(crate) async fn stop(self) {

@@ -177,6 +177,45 @@ impl Door {
         charges
     }
 
+    /// Returns the newest purchase of a buyer, as the buyer sees it.
+    pub(crate) async fn purchase_of(&self, buyer: &str) -> Option<Value> {
+        let list =
+            self.request_on(self.ports.checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
+        try_send(list).await?.body["purchases"].get(0).cloned()
+    }
+
+    /// Asks to cancel a purchase.
+    pub(crate) async fn cancel(&self, id: &Value) -> Reply {
+        send(self.request(Method::POST, &format!("/v1/purchases/{}/cancel", id.as_str().unwrap()))).await
+    }
+
+    /// Arms a fault point in all instances.
+    pub(crate) async fn arm(&self, point: &str, effect: &str) {
+        let rule = json!({ "effect": effect });
+        send(self.request(Method::PUT, &format!("/v1/faults/{point}")).json(&rule)).await.is(200);
+    }
+
+    /// Returns how often the instances have injected a fault at this point.
+    pub(crate) async fn fired(&self, point: &str) -> u64 {
+        let mut fired = 0;
+        for port in self.ports_of(point) {
+            let faults = send(self.request_on(*port, Method::GET, "/v1/faults")).await.is(200).body;
+            let view = faults["points"].as_array().unwrap().iter().find(|view| view["point"] == point);
+            fired += view.unwrap()["fired"].as_u64().unwrap();
+        }
+        fired
+    }
+
+    /// Returns the ports of the service that has this fault point.
+    pub(crate) fn ports_of(&self, point: &str) -> &[u16] {
+        match point.split('.').next().unwrap() {
+            "checkout" => &self.ports.checkout,
+            "inventory" => &self.ports.inventory,
+            "billing" => &self.ports.billing,
+            _ => std::slice::from_ref(&self.ports.gateway),
+        }
+    }
+
     /// A request to the leader of the lock cluster.
     pub(crate) async fn request_on_lock_leader(&self, method: Method, path: &str) -> RequestBuilder {
         let leader = self.lock_leader().await as usize;
@@ -190,6 +229,12 @@ impl Door {
         })
         .await
     }
+}
+
+/// Returns the body of a purchase of one ticket for each of these events.
+pub(crate) fn cart(buyer: &str, card: &str, events: &[&str]) -> Value {
+    let items: Vec<_> = events.iter().map(|event| json!({ "event_id": event, "quantity": 1 })).collect();
+    json!({ "buyer": buyer, "items": items, "card": card })
 }
 
 fn on(port: u16) -> String {

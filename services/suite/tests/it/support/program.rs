@@ -43,7 +43,8 @@ pub(crate) async fn start_without_room(data_dir: &Path, ports: &Ports) -> Progra
     spawn(tight, ports).await
 }
 
-async fn spawn(command: Command, ports: &Ports) -> Program {
+/// Starts this command line of a suite, and waits until a purchase would succeed.
+pub(crate) async fn spawn(command: Command, ports: &Ports) -> Program {
     let mut program = Program::spawn("last-ticket", command).unwrap();
     let url = program.ready(READY_WITHIN).await;
     assert_eq!(url, format!("http://127.0.0.1:{}", ports.front_door));

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use last_ticket::Ports;
-use testkit::{Program, wait_ready};
+use testkit::{Program, TestDb, wait_ready};
 use tokio::process::Command;
 
 use super::program::READY_WITHIN;
@@ -50,6 +50,10 @@ pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkou
 pub(crate) struct Programs {
     pub(crate) door: Door,
     wiring: Wiring,
+    /// Without one, the databases are files in `dir`.
+    db: Option<TestDb>,
+    /// More environment variables for each program.
+    variables: &'static [(&'static str, &'static str)],
     running: BTreeMap<Name, Program>,
     dir: tempfile::TempDir,
 }
@@ -57,9 +61,20 @@ pub(crate) struct Programs {
 impl Programs {
     /// Starts all of them, and waits until a purchase would succeed.
     pub(crate) async fn start(wiring: Wiring) -> Self {
+        Self::start_with(wiring, None, &[]).await
+    }
+
+    /// The same in this database, and with these environment variables.
+    pub(crate) async fn start_with(
+        wiring: Wiring,
+        db: Option<TestDb>,
+        variables: &'static [(&'static str, &'static str)],
+    ) -> Self {
         let mut programs = Self {
             door: Door::at(&free_ports()),
             wiring,
+            db,
+            variables,
             running: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
         };
@@ -116,7 +131,7 @@ impl Programs {
         };
         let listen = match service {
             "gateway" => {
-                command.args(["--enable-faults", "--database-url", &database(dir, "gateway")]);
+                command.args(["--enable-faults", "--database-url", &self.database("gateway")]);
                 ports.gateway
             }
             "boxoffice" => {
@@ -128,7 +143,7 @@ impl Programs {
                 ports.front_door
             }
             service => {
-                command.args(["--database-url", &database(dir, service)]);
+                command.args(["--database-url", &self.database(service)]);
                 command.args(["--enable-faults", "--session-ttl-ms", LOCK_SESSION_TTL_MS]);
                 match HOSTS.iter().position(|host| self.wiring == Wiring::Embedded && *host == name) {
                     Some(at) => add_member(command.arg("--embed-lock-node"), ports, dir, at + 1),
@@ -149,8 +164,13 @@ impl Programs {
             }
         };
         command.args(["--listen", &format!("127.0.0.1:{listen}")]);
-        command.env("RUST_LOG", log_filter());
+        command.env("RUST_LOG", log_filter()).envs(self.variables.iter().copied());
         command
+    }
+
+    fn database(&self, service: &str) -> String {
+        let file = || format!("sqlite://{}", self.dir.path().join(format!("{service}.db")).display());
+        self.db.as_ref().map_or_else(file, |db| db.url_for(service))
     }
 }
 
@@ -177,10 +197,6 @@ fn members(ports: &Ports) -> Vec<String> {
         ["--member".to_owned(), format!("{id}=127.0.0.1:{peer},127.0.0.1:{client}")]
     };
     (1..).zip(addresses).flat_map(member).collect()
-}
-
-fn database(dir: &Path, service: &str) -> String {
-    format!("sqlite://{}", dir.join(format!("{service}.db")).display())
 }
 
 fn urls(ports: &[u16]) -> String {

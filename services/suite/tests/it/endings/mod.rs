@@ -1,0 +1,74 @@
+//! Every purchase ends, and its stored answer is complete.
+//!
+//! | file | what it tests |
+//! |---|---|
+//! | [`product`] | each fault point with each test card and each mishap |
+//! | [`restarts`] | a restart with other flags, with another clock, or with the data of an earlier release |
+
+mod product;
+mod restarts;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use testkit::eventually;
+use ticketing_types::EventId;
+
+use crate::support::door::{Door, Reply, assert_kept, cart, try_send};
+
+/// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
+const ENDS_WITHIN: Duration = Duration::from_secs(30);
+
+/// The purchase of the only seat of an event. Its buyer, its key and its event have the same name.
+struct Purchase {
+    name: String,
+    card: &'static str,
+}
+
+impl Purchase {
+    async fn prepare(door: &Door, name: &str, card: &'static str) -> Self {
+        let name = format!("{name}-{card}").replace(['.', '_'], "-").to_lowercase();
+        door.event(&name, 1).await;
+        Self { name, card }
+    }
+
+    fn request(&self, door: &Door) -> reqwest::RequestBuilder {
+        door.purchase(&self.name, &cart(&self.name, self.card, &[&self.name]))
+    }
+
+    /// Sends the purchase until it has its final answer, and waits for its end. Checks that answer and the audit.
+    /// Returns the purchase.
+    async fn end(&self, door: &Door) -> Value {
+        let (name, event) = (&self.name, EventId::parse(&self.name).unwrap());
+        let is_final = |reply: &Reply| {
+            reply.status < 500 && reply.status != 202 && reply.slug() != "purchase-in-progress"
+        };
+        let end = async {
+            let answer = eventually(2 * ENDS_WITHIN, name, async || {
+                try_send(self.request(door)).await.filter(is_final)
+            });
+            let answer = answer.await;
+            // The front door waits with longer pauses than a test does, which matters with many purchases at once.
+            door.get(&format!("/v1/audit/{name}?wait=30s")).await;
+            (answer, door.at_rest(&event, ENDS_WITHIN).await)
+        };
+        let (answer, audit) =
+            tokio::time::timeout(ENDS_WITHIN, end).await.unwrap_or_else(|_| panic!("{name} has not ended"));
+        assert_kept(&audit);
+
+        let purchase = door.purchase_of(name).await.unwrap();
+        if purchase["status"] == "rejected" {
+            assert_eq!(answer.body["purchase_id"], purchase["id"], "{name}: {}", answer.body);
+            assert_eq!((audit.available, audit.charged), (1, 0), "{name}");
+        } else {
+            let price = json!({ "amount_minor": 4900, "currency": "EUR" });
+            assert_eq!(
+                (answer.status, &answer.body["amount"], &purchase["amount"]),
+                (201, &price, &price),
+                "{name}"
+            );
+            assert_eq!(answer.body["tickets"].as_array().unwrap().len(), 1, "{name}");
+        }
+        purchase
+    }
+}

@@ -1,0 +1,165 @@
+//! Each fault point × each test card × each mishap, with every service as a separate program.
+
+use futures::future::join_all;
+use reqwest::Method;
+use testkit::{TestDb, eventually};
+use ticketing_types::EventId;
+use ticketing_types::billing::Card;
+use ticketing_types::checkout::PurchaseStatus;
+use tokio::task::JoinSet;
+
+use super::{ENDS_WITHIN, Purchase};
+use crate::support::door::{Door, send, try_send};
+use crate::support::programs::{Programs, Wiring};
+
+const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
+
+/// Shorter waits than the defaults. A fault in a header hits each retry, so its request uses up the whole budget.
+const IMPATIENT: &[(&str, &str)] = &[
+    ("PURCHASE_BUDGET_MS", "1000"),
+    ("LOCK_WAIT_MS", "2000"),
+    ("RECOVERY_STALE_MS", "1000"),
+    ("RECOVERY_EVERY_MS", "100"),
+];
+
+/// What happens while a purchase is at the fault point. A kill is not among them, because it hits all purchases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mishap {
+    Nothing,
+    LostReply,
+    Error,
+    Cancel,
+}
+
+impl Mishap {
+    fn effect(self) -> &'static str {
+        match self {
+            Self::Nothing => "delay=1ms",
+            Self::LostReply => "drop-reply",
+            Self::Error => "error=503",
+            Self::Cancel => "delay=1500ms",
+        }
+    }
+}
+
+testkit::for_each_engine! {
+    async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
+        let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
+        let (door, points) = (&programs.door, points(&programs.door).await);
+        // One case of a point after the other, so that its counter says when the purchase is there.
+        let one_by_one = async |point: &String| {
+            for mishap in [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel] {
+                let before = door.fired(point).await;
+                for card in cards() {
+                    ends_after(door, point, card, mishap).await;
+                }
+                assert!(door.fired(point).await > before, "no purchase has reached {point}");
+            }
+        };
+        join_all(points.iter().map(one_by_one)).await;
+    }
+
+    async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
+        let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
+        for point in points(&programs.door).await {
+            all_cards_end_after_a_kill(&mut programs, &point).await;
+        }
+    }
+}
+
+/// Asks the services for their fault points, so that a new one is tested without a change here.
+async fn points(door: &Door) -> Vec<String> {
+    let mut points = Vec::new();
+    for service in SERVICES {
+        let faults = send(door.request_on(door.ports_of(service)[0], Method::GET, "/v1/faults")).await.body;
+        let names = faults["points"].as_array().unwrap().iter().map(|view| view["point"].as_str().unwrap());
+        points.extend(names.map(str::to_owned));
+    }
+    assert!(points.len() >= 14, "{points:?}");
+    points
+}
+
+fn cards() -> impl Iterator<Item = &'static str> {
+    Card::ALL.iter().map(|card| card.name())
+}
+
+async fn ends_after(door: &Door, point: &str, card: &'static str, mishap: Mishap) {
+    let purchase = Purchase::prepare(door, &format!("{mishap:?}-{point}"), card).await;
+    let before = door.fired(point).await;
+    let request = purchase.request(door).header("fault", format!("{point}={}", mishap.effect()));
+    let request = tokio::spawn(try_send(request));
+    let mut is_cancelled = false;
+    if mishap == Mishap::Cancel {
+        // A declined card does not reach the later points. At the first point, the purchase does not exist yet.
+        let found = eventually(ENDS_WITHIN, &purchase.name, async || {
+            let (has_answer, is_there) = (request.is_finished(), door.fired(point).await > before);
+            let found = door.purchase_of(&purchase.name).await;
+            (has_answer || is_there && found.is_some()).then_some(found)
+        });
+        if let Some(found) = found.await {
+            let answer = door.cancel(&found["id"]).await;
+            // A purchase that did not get its lock within the short wait is deleted, and begins again below.
+            assert!(matches!(answer.status, 200 | 202 | 404), "{}: {}", purchase.name, answer.body);
+            is_cancelled = answer.status != 404;
+        }
+    }
+    request.await.unwrap();
+    assert_ends(door, &purchase, is_cancelled).await;
+}
+
+/// Holds a purchase with each card at the point, and kills all instances of its service.
+async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
+    let (door, name) = (&programs.door.clone(), format!("kill-{point}"));
+    let purchases = join_all(cards().map(|card| Purchase::prepare(door, &name, card))).await;
+    door.arm(point, "delay=300s").await;
+    let mut buyers = JoinSet::new();
+    for purchase in &purchases {
+        let mut request = purchase.request(door);
+        // The worker that captures many payments at once does not pass this point. With a fault, the request captures.
+        if point == "checkout.after-capture" {
+            request = request.header("fault", "checkout.after-hold=delay=1ms");
+        }
+        buyers.spawn(async move {
+            // On a busy machine, a lock is not always granted within the short wait.
+            while try_send(request.try_clone().unwrap())
+                .await
+                .is_some_and(|answer| answer.slug().starts_with("lock-"))
+            {}
+        });
+    }
+    eventually(ENDS_WITHIN, &format!("all cards to reach {point}, or to end before it"), async || {
+        let (there, ended) = (
+            door.fired(point).await,
+            join_all(purchases.iter().map(|purchase| has_ended(door, purchase))).await,
+        );
+        let missing = ended.iter().filter(|&&has_ended| !has_ended).count() as u64;
+        (there >= missing.max(1)).then_some(())
+    })
+    .await;
+
+    let service = SERVICES.into_iter().find(|service| point.starts_with(service)).unwrap();
+    let instances = 1..=door.ports_of(service).len();
+    for instance in instances.clone() {
+        programs.kill((service, instance)).await;
+    }
+    for instance in instances {
+        programs.restart((service, instance)).await;
+    }
+    join_all(purchases.iter().map(|purchase| assert_ends(door, purchase, false))).await;
+}
+
+async fn has_ended(door: &Door, purchase: &Purchase) -> bool {
+    let records = door.checkout_book(&EventId::parse(&purchase.name).unwrap()).await;
+    records.purchases.first().is_some_and(|record| record.status != PurchaseStatus::Pending)
+}
+
+async fn assert_ends(door: &Door, purchase: &Purchase, is_cancelled: bool) {
+    let right: &[&str] = match purchase.card {
+        "card_declined" => &["rejected"],
+        _ if is_cancelled => &["rejected", "cancelled"],
+        "card_expiring" => &["cancelled"],
+        _ => &["completed"],
+    };
+    let ended = purchase.end(door).await;
+    assert!(right.contains(&ended["status"].as_str().unwrap()), "{}: {ended}", purchase.name);
+}

@@ -1,0 +1,137 @@
+//! A purchase ends, also if the shop that continues it differs from the one that began it.
+
+use std::path::Path;
+
+use futures::future::join_all;
+use last_ticket::{Ports, Suite};
+use reqwest::Method;
+use serde_json::json;
+use testkit::{LockServer, Program, TestDb, WallClock, eventually};
+use ticketing_types::PaymentId;
+use tokio_util::sync::CancellationToken;
+
+use super::{ENDS_WITHIN, Purchase};
+use crate::releases::{Release, data::stored_shop};
+use crate::support::door::{Door, cart, send, try_send};
+use crate::support::{free_ports, program};
+
+/// Sends the purchase, and waits until it is held at the point.
+async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
+    let before = door.fired(point).await;
+    tokio::spawn(try_send(request.header("fault", format!("{point}=delay=300s"))));
+    eventually(ENDS_WITHIN, point, async || (door.fired(point).await > before).then_some(())).await;
+}
+
+async fn start<'a>(
+    dir: &Path,
+    ports: &Ports,
+    variables: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Program {
+    let mut command = program::command(dir, ports);
+    command.envs(variables);
+    program::spawn(command, ports).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unless_it_has_its_seats() {
+    let Some(etcd) = LockServer::start("etcd").await else { return };
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let door = &Door::at(&ports);
+    let mut shop = start(dir.path(), &ports, [("ETCD_URLS", etcd.url().as_str())]).await;
+    let mut purchases = Vec::new();
+    for point in ["inventory.critical-section", "inventory.after-hold"] {
+        let purchase = Purchase::prepare(door, point, "card_ok").await;
+        hold_at(door, point, purchase.request(door).header("lock-strategy", "etcd")).await;
+        purchases.push(purchase);
+    }
+    shop.kill().await;
+
+    let _shop = start(dir.path(), &ports, []).await;
+    let without_seats = purchases[0].end(door).await;
+    assert_eq!([&without_seats["status"], &without_seats["reason"]], ["rejected", "strategy-unavailable"]);
+    let answer = send(purchases[0].request(door)).await.problem(422, "purchase-refused");
+    assert!(answer.body["detail"].as_str().unwrap().contains("--etcd-urls"), "{}", answer.body);
+    assert_eq!(purchases[1].end(door).await["status"], "completed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
+    let Some(mut etcd) = LockServer::start("etcd").await else { return };
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
+    let (door, url, with_clock) = (&Door::at(&ports), etcd.url(), clock.environment());
+    let variables = with_clock
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .chain([("ETCD_URLS", url.as_str())]);
+    let mut shop = start(dir.path(), &ports, variables.clone()).await;
+    let purchase = Purchase::prepare(door, "down", "card_ok").await;
+    hold_at(door, "inventory.critical-section", purchase.request(door).header("lock-strategy", "etcd")).await;
+    shop.kill().await;
+    etcd.kill().await;
+
+    // Instead of waiting until the purchase is old.
+    clock.set(60);
+    let _shop = start(dir.path(), &ports, variables).await;
+    assert_eq!(purchase.end(door).await["reason"], "strategy-unavailable");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
+    let (door, with_clock) = (&Door::at(&ports), clock.environment());
+    let variables = with_clock.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let mut shop = start(dir.path(), &ports, variables.clone()).await;
+    let mut purchases = Vec::new();
+    for point in
+        ["checkout.after-hold", "checkout.after-confirm", "billing.after-authorize", "billing.after-capture"]
+    {
+        let purchase = Purchase::prepare(door, point, "card_ok").await;
+        hold_at(door, point, purchase.request(door)).await;
+        purchases.push(purchase);
+    }
+    // A payment, a refund and a hold that no purchase will finish.
+    let billing = |method, path: &str| door.request_on(ports.billing[0], method, path);
+    let payment =
+        json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
+    hold_at(door, "billing.after-authorize", billing(Method::PUT, "/v1/payments/open").json(&payment)).await;
+    send(billing(Method::PUT, "/v1/payments/paid").json(&payment)).await.is(201);
+    send(billing(Method::POST, "/v1/payments/paid/capture")).await.is(200);
+    let refund = billing(Method::POST, "/v1/payments/paid/refunds").json(&json!({ "id": "refund" }));
+    hold_at(door, "gateway.before-charge", refund).await;
+    door.event("held", 1).await;
+    let mut hold = cart("ann", "card_ok", &["held"]);
+    hold["ttl_ms"] = 4000.into();
+    send(door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold)).await.is(201);
+    shop.kill().await;
+
+    clock.set(-3600);
+    let _shop = start(dir.path(), &ports, variables).await;
+    for ended in join_all(purchases.iter().map(|purchase| purchase.end(door))).await {
+        assert_eq!(ended["status"], "completed");
+    }
+    eventually(ENDS_WITHIN, "the end of the hold, the payment and the refund", async || {
+        let is_free = door.get("/v1/events/held").await.body["available"] == 1;
+        let is_settled = send(billing(Method::GET, "/v1/payments/open")).await.body["status"] == "authorized";
+        let is_refunded = door.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
+        (is_free && is_settled && is_refunded).then_some(())
+    })
+    .await;
+}
+
+testkit::for_each_engine! {
+    async fn the_purchases_that_70437ec_has_left_stuck_end_after_the_upgrade(db: TestDb) {
+        let (_dir, config) = stored_shop(Release("70437ec/stuck"), &db).await;
+        let door = Door::at(&config.ports);
+        let suite = Suite::start(config, CancellationToken::new()).await.unwrap();
+        for (name, card, status) in [
+            ("cancelled-card-expiring", "card_expiring", "cancelled"),
+            ("cancelled-card-ok", "card_ok", "cancelled"),
+            ("etcd-card-ok", "card_ok", "rejected"),
+        ] {
+            assert_eq!(Purchase { name: name.to_owned(), card }.end(&door).await["status"], status);
+        }
+        suite.stop().await.unwrap();
+    }
+}

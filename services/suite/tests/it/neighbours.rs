@@ -1,0 +1,167 @@
+//! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different strategies.
+
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use testkit::{TestDb, eventually};
+use ticketing_types::{Buyer, PaymentId, idempotency};
+
+use crate::audit::tables::Connection;
+use crate::scene;
+use crate::support::AllInOne;
+use crate::support::door::{Door, assert_kept, cart, send, try_send};
+
+const WITHIN: Duration = Duration::from_secs(20);
+
+/// Fails unless a cart with both events is refused, and `gala` is sold meanwhile.
+async fn assert_gala_sells_beside(door: &Door, stepped: &str) {
+    for events in [["gala", stepped], [stepped, "gala"]] {
+        let stranger = door.purchase("cart", &cart("stranger", "card_ok", &events)).timeout(WITHIN);
+        send(stranger).await.problem(503, "event-on-stage");
+    }
+    send(door.purchase(stepped, &cart("ann", "card_ok", &["gala"]))).await.is(201);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_cart_queues_behind_a_breakpoint() {
+    let suite = AllInOne::on_sqlite().await;
+    let door = &suite.door;
+    door.event("gala", 10).await;
+    let started = scene::start(door, "sell-twice", "raft", "stable").await.is(200).body;
+    scene::click(door, "aa").await;
+    let event = started["scene"]["event_id"].as_str().unwrap();
+    assert_gala_sells_beside(door, event).await;
+    // It would take the seat that the scene is about.
+    let alone =
+        door.purchase("alone", &cart("stranger", "card_ok", &[event])).header("lock-strategy", "atomic");
+    send(alone).await.problem(503, "event-on-stage");
+
+    door.event("ball", 10).await;
+    let order = async |orders: Value| {
+        send(door.request(Method::PUT, "/v1/breakpoints/inventory.ana").json(&orders)).await.body
+    };
+    let wait = json!({ "wait_at": ["read"] });
+    order(wait.clone()).await;
+    let ana = door.purchase("k", &cart("ana", "card_ok", &["ball"])).header("breakpoints", "inventory.ana");
+    let ana = tokio::spawn(send(ana));
+    eventually(WITHIN, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(())).await;
+    assert_gala_sells_beside(door, "ball").await;
+    order(json!({})).await;
+    ana.await.unwrap().is(201);
+    send(door.purchase("cart", &cart("stranger", "card_ok", &["gala", "ball"]))).await.is(201);
+    suite.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
+    let suite = AllInOne::on_sqlite().await;
+    scene::start(&suite.door, "sell-twice", "raft", "stable").await.is(200);
+    let vote = async |door: &Door, voter: String, guess: bool| {
+        let counted = door.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
+        counted.body["scene"]["votes"].clone()
+    };
+    // Each door has its own connection.
+    let [early, flood, late] = [(); 3].map(|()| Door::at(suite.door.ports()));
+    vote(&early, "early".to_owned(), true).await;
+    for number in 0..2010 {
+        vote(&flood, format!("flood-{number}"), false).await;
+    }
+    assert_eq!(
+        vote(&late, "late".to_owned(), true).await,
+        json!({ "yes": 2, "no": 1998, "is_closed": false })
+    );
+    suite.stop().await;
+}
+
+async fn waiters(door: &Door) -> usize {
+    let locks = door.get("/v1/locks").await.body;
+    let locks = locks.as_array().or(locks["locks"].as_array()).unwrap();
+    locks.iter().filter_map(|lock| lock["waiters"].as_array()).map(Vec::len).sum()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_nothing() {
+    let suite = AllInOne::on_sqlite().await;
+    let (door, ports) = (&suite.door, suite.door.ports());
+    let gala = door.event("gala", 10).await;
+    let order = cart("ann", "card_ok", &["gala"]);
+    let payment =
+        json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
+    let client = lock_client::LockClient::connect(lock_client::ClientConfig::new(
+        ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}")),
+    ));
+    let client = client.await.unwrap();
+    let key = idempotency::lock_name(&Buyer::parse("ann").unwrap(), "k");
+    for (lock, request) in [
+        ("payment/left", door.request_on(ports.billing[0], Method::PUT, "/v1/payments/left").json(&payment)),
+        ("event/gala", door.request_on(ports.inventory[0], Method::PUT, "/v1/holds/left").json(&order)),
+        (key.as_str(), door.purchase("k", &order)),
+    ] {
+        let grant = client.acquire(&[lock.to_owned()], WITHIN).await.unwrap();
+        let request = tokio::spawn(try_send(request));
+        eventually(WITHIN, &format!("a waiter for {lock}"), async || {
+            (waiters(door).await == 1).then_some(())
+        })
+        .await;
+        request.abort();
+        eventually(WITHIN, &format!("no waiter for {lock}"), async || {
+            (waiters(door).await == 0).then_some(())
+        })
+        .await;
+        grant.release().await.unwrap();
+    }
+    door.assert_untouched(&gala).await;
+    assert_eq!(door.ledger(vec![PaymentId::parse("left").unwrap()]).await, []);
+    client.close().await;
+    suite.stop().await;
+}
+
+async fn fence_rows(url: &str) -> Vec<String> {
+    let rows = Connection::open(url).await.texts("select name from fence").await;
+    rows.into_iter().flatten().flatten().collect()
+}
+
+testkit::for_each_engine! {
+    async fn a_request_that_has_done_nothing_leaves_no_row_in_a_fence(db: TestDb) {
+        let urls = ["checkout", "billing"].map(|service| db.url_for(service));
+        let suite = AllInOne::in_database(db).await;
+        let door = &suite.door;
+        let gala = door.event("gala", 10).await;
+        let buy = |key: &str| door.purchase(key, &cart("ann", "card_ok", &["gala"]));
+        let payment = json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
+        for strategy in ["raft", "none", "unique"] {
+            let pay = door.request_on(door.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
+            for refused in [
+                buy(&format!("no-server-{strategy}")).header("lock-strategy", "etcd"),
+                buy(&format!("error-{strategy}")).header("fault", "checkout.critical-section=error=503"),
+                pay.json(&payment).header("fault", "billing.critical-section=error=503"),
+            ] {
+                send(refused.header("charge-strategy", strategy)).await.is(503);
+            }
+        }
+        for url in &urls {
+            eventually(WITHIN, "an empty fence", async || fence_rows(url).await.is_empty().then_some(())).await;
+        }
+        send(buy("no-server-raft")).await.is(201);
+        assert_kept(&door.at_rest(&gala, WITHIN).await);
+        suite.stop().await;
+    }
+
+    async fn a_start_deletes_the_fence_rows_that_a_crash_has_left(db: TestDb) {
+        for (service, migrations) in [("checkout", checkout::MIGRATIONS), ("billing", billing::MIGRATIONS)] {
+            service_db::Db::connect(&db.url_for(service), migrations).await.unwrap().close().await;
+            let rows = "insert into fence values ('unused', 7, null), ('used', 8, 'owner') returning name";
+            Connection::open(&db.url_for(service)).await.texts(rows).await;
+        }
+        let urls = ["checkout", "billing"].map(|service| db.url_for(service));
+        let suite = AllInOne::in_database(db).await;
+        for url in &urls {
+            eventually(WITHIN, "only the row with an owner", async || {
+                (fence_rows(url).await == ["used"]).then_some(())
+            })
+            .await;
+        }
+        suite.stop().await;
+    }
+}

@@ -1,0 +1,98 @@
+//! An event with `resell_cancelled` sells the seats of cancelled purchases again, each exactly once.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+use testkit::{TestDb, eventually};
+use ticketing_types::Strategy;
+
+use crate::mixed::Rivals;
+use crate::support::AllInOne;
+use crate::support::door::{Door, assert_kept, cart, send};
+
+const WITHIN: Duration = Duration::from_secs(60);
+const SEATS: usize = 8;
+
+async fn numbers(door: &Door, event: &str) -> Value {
+    let event = door.get(&format!("/v1/events/{event}")).await.body;
+    json!([event["available"], event["sold"], event["returned"]])
+}
+
+testkit::for_each_engine! {
+    async fn only_an_event_with_the_setting_gets_its_seats_back(db: TestDb) {
+        let suite = AllInOne::in_database(db).await;
+        let door = &suite.door;
+        let again = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
+        let once = door.event_with("once", json!({ "capacity": 1 })).await;
+        let mut other = door.get("/v1/events/again").await.body;
+        door.post("/v1/events", &other).await.is(200);
+        other["resell_cancelled"] = false.into();
+        door.post("/v1/events", &other).await.problem(409, "event-exists");
+
+        let buy = async |buyer: &str, card: &str, events: &[&str]| send(door.purchase(events[0], &cart(buyer, card, events))).await;
+        let sold = buy("ann", "card_ok", &["again", "once"]).await.is(201).body;
+        assert_eq!(sold["tickets"][0]["invalid"], Value::Null);
+        // Both instances of checkout learn that the event is sold out, and must not remember it.
+        for buyer in ["early-1", "early-2", "early-3", "early-4"] {
+            buy(buyer, "card_ok", &["again"]).await.problem(409, "sold-out");
+        }
+        for _ in 0..2 {
+            let cancelled = door.cancel(&sold["id"]).await.is(200).body;
+            assert_eq!([&cancelled["tickets"][0]["invalid"], &cancelled["tickets"][1]["invalid"]], [true, true]);
+            assert_eq!([numbers(door, "again").await, numbers(door, "once").await], [json!([1, 0, 1]), json!([0, 1, 0])]);
+        }
+
+        // A ticket that cannot be paid returns its seat, too.
+        buy("ben", "card_expiring", &["again"]).await.is(201);
+        assert_kept(&door.at_rest(&again, WITHIN).await);
+        assert_eq!(door.purchase_of("ben").await.unwrap()["tickets"][0]["invalid"], true);
+        buy("cem", "card_ok", &["again"]).await.is(201);
+        buy("cem", "card_ok", &["once"]).await.problem(409, "sold-out");
+        assert_eq!(numbers(door, "again").await, json!([0, 1, 2]));
+        for event in [again, once] {
+            assert_kept(&door.at_rest(&event, WITHIN).await);
+        }
+        suite.stop().await;
+    }
+
+    async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
+        let Some(rivals) = Rivals::start().await else { return };
+        let (suite, strategies) = rivals.suite(db).await;
+        for strategy in strategies {
+            cancellations_race_with_buyers(&suite.door, strategy).await;
+        }
+        suite.stop().await;
+    }
+}
+
+/// Sells all seats. Then each purchase is cancelled three times at once, while as many buyers try until they have a seat.
+async fn cancellations_race_with_buyers(door: &Door, strategy: Strategy) {
+    let event =
+        door.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;
+    let buy = async |buyer: String| {
+        let (order, mut tries) = (cart(&buyer, "card_ok", &[event.as_str()]), 0);
+        eventually(WITHIN, &format!("a seat for {buyer} under {strategy}"), async || {
+            tries += 1;
+            let request = door
+                .purchase(&format!("{strategy}-{tries}"), &order)
+                .header("lock-strategy", strategy.name());
+            // So that seats return between the read and the write.
+            let answer = send(request.header("fault", "inventory.critical-section=delay=5ms")).await;
+            assert!(answer.status == 201 || answer.slug() == "sold-out", "{strategy}: {}", answer.body);
+            (answer.status == 201).then(|| answer.body["id"].clone())
+        })
+        .await
+    };
+    let first = join_all((0..SEATS).map(|number| buy(format!("first-{number}")))).await;
+    let cancel_all = async {
+        for id in &first {
+            let path = format!("/v1/holds/{}/cancel", id.as_str().unwrap());
+            let at_inventory = |port| send(door.request_on(port, reqwest::Method::POST, &path));
+            tokio::join!(door.cancel(id), join_all(door.ports().inventory.map(at_inventory)));
+        }
+    };
+    tokio::join!(cancel_all, join_all((0..SEATS).map(|number| buy(format!("second-{number}")))));
+    assert_kept(&door.at_rest(&event, WITHIN).await);
+    assert_eq!(numbers(door, event.as_str()).await, json!([0, SEATS, SEATS]), "{strategy}");
+}
