@@ -6,5 +6,10 @@ use clap::Parser as _;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    exercises::run(exercises::ExerciseArgs::parse()).await
+    let output = kit_output::Output::start("exercises");
+    let status = match exercises::ExerciseArgs::try_parse() {
+        Ok(args) => exercises::run(args).await,
+        Err(error) => kit_output::usage(&error, 2),
+    };
+    output.finish(status, exercises::COULD_NOT_RUN)
 }

@@ -293,7 +293,10 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
             Effect::Error(status) => return Err(injected(self.point, *status)),
             Effect::DropReply => self.request.drop_reply(),
             Effect::Duplicate => {}
-            Effect::Exit => std::process::abort(),
+            Effect::Exit => {
+                kit_output::flush(Duration::from_millis(50));
+                std::process::abort()
+            }
         }
         Ok(Some(effect))
     }

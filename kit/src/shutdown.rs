@@ -13,6 +13,7 @@ const EXIT_AT_ONCE: i32 = 130;
 pub fn on_signal() -> anyhow::Result<CancellationToken> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot watch for Ctrl-C")?;
     let mut terminate = signal(SignalKind::terminate()).context("cannot watch for SIGTERM")?;
+    kit_output::watch_signals().context("cannot watch for signals")?;
     let token = CancellationToken::new();
     let cancelled = token.clone();
     tokio::spawn(async move {

@@ -1,7 +1,5 @@
 //! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own output, such as
-//! `ready http://…`.
-
-use std::io::IsTerminal as _;
+//! `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
 
 use tracing::Subscriber;
 use tracing_subscriber::{
@@ -63,11 +61,12 @@ fn logs<S>(format: LogFormat) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    let is_terminal = std::io::stderr().is_terminal();
+    let is_terminal = kit_output::stderr().is_terminal();
     if format == LogFormat::Human || format == LogFormat::Auto && is_terminal {
-        fmt::layer().with_writer(std::io::stderr).with_ansi(is_terminal).with_target(false).boxed()
+        fmt::layer().with_writer(kit_output::stderr).with_ansi(is_terminal).with_target(false).boxed()
     } else {
-        fmt::layer().json().flatten_event(true).with_writer(std::io::stderr).boxed()
+        kit_output::report_drops_as_json();
+        fmt::layer().json().flatten_event(true).with_writer(kit_output::stderr).boxed()
     }
 }
 

@@ -9,6 +9,7 @@ mod scripted;
 
 use anyhow::Context as _;
 use buyers::{RoundReport, StrategyReport, judge};
+use kit_output::out;
 use service_kit::Machine;
 
 use self::meter::Meter;
@@ -20,7 +21,6 @@ use crate::report::{self, Comparison};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
-#[allow(clippy::print_stdout)]
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
@@ -52,8 +52,8 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         timelines,
     };
     report::write(&comparison, &args.out)?;
-    print!("{}", report::wrap(&format!("Version {}, {}.", comparison.version, comparison.machine), 0));
-    print!("{}{}", report::wrap(&comparison.settings, 0), report::summary(&comparison.experiments));
+    out!("{}", report::wrap(&format!("Version {}, {}.", comparison.version, comparison.machine), 0));
+    out!("{}{}", report::wrap(&comparison.settings, 0), report::summary(&comparison.experiments));
 
     let sides = |wanted: fn(Experiment) -> bool| {
         let experiments = comparison.experiments.iter().filter(move |experiment| wanted(experiment.name));

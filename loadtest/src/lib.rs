@@ -9,7 +9,7 @@
 //! | [`experiment`] | the five experiments, and the one setting that each changes |
 //! | [`run`] | a k6 script; the crate `goose-k6` runs it, and [`compare`] can audit it |
 //! | [`sale`] | a steady arrival of buyers, with a TOML `script` and each `threshold` |
-//! | `attack` | lets [goose](https://book.goose.rs) send the buyers; `quiet` discards its lines |
+//! | `attack` | lets [goose](https://book.goose.rs) send the buyers; `quiet` filters its lines |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`target`] | the shop that is measured |
 //! | [`report`] | the tables, `report.json` and `report.html` |

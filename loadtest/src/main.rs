@@ -1,30 +1,36 @@
 //! The program `loadtest`.
 
-use std::process::ExitCode;
+use std::env;
+use std::io::Write as _;
+use std::process::{self, ExitCode};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser as _};
+use kit_output::{Output, errln};
 use loadtest::cli::{Args, Command};
 use service_kit::{args, limits, shutdown, telemetry};
 
 /// The exit status if nothing could be measured.
 const EXIT_USAGE: u8 = 3;
 
-#[allow(clippy::print_stderr)]
+/// Set in the process that [`describe_goose`] starts.
+const DESCRIBES_GOOSE: &str = "LOADTEST_DESCRIBES_GOOSE";
+
 fn main() -> ExitCode {
-    let is_like_k6 = std::env::args_os().nth(1).is_some_and(|command| command == "run");
+    let output = Output::start("loadtest").interrupted_if(goose::is_killswitch_triggered);
+    let is_like_k6 = env::args_os().nth(1).is_some_and(|command| command == "run");
     let failed = if is_like_k6 { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
-    let args = match Args::try_parse() {
-        Ok(args) => args,
-        Err(error) => {
-            // Ignore a closed pipe.
-            let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { failed } else { 0 });
-        }
+    let status = match Args::try_parse() {
+        Ok(args) => run(args).inspect_err(|error| errln!("loadtest: {error:#}")).unwrap_or(failed).into(),
+        Err(error) => kit_output::usage(&error, failed),
     };
+    output.finish(status, failed)
+}
+
+fn run(args: Args) -> anyhow::Result<u8> {
     telemetry::init_quiet(&args::defaults());
     limits::raise_nofile();
-    let ran = match args.command {
+    match args.command {
         Command::Run(args) => loadtest::run::run(args),
         Command::Compare(args) => {
             if args.script.is_some() {
@@ -32,14 +38,29 @@ fn main() -> ExitCode {
             }
             until_signal(loadtest::compare::run(&args))
         }
+        Command::Sale(args)
+            if (args.goose.list || args.goose.scenarios_list || args.goose.version)
+                && env::var_os(DESCRIBES_GOOSE).is_none() =>
+        {
+            describe_goose()
+        }
         Command::Sale(args) => until_signal(loadtest::sale::run(*args)),
         Command::Throughput(args) => until_signal(loadtest::throughput::run(&args)),
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Args::command(), "loadtest", &mut std::io::stdout());
+            kit_output::completions(shell, Args::command(), "loadtest");
             Ok(0)
         }
-    };
-    ExitCode::from(ran.inspect_err(|error| eprintln!("loadtest: {error:#}")).unwrap_or(failed))
+    }
+}
+
+/// Runs `sale --list` and similar options in another process, and passes its output on. goose prints these texts itself and
+/// then exits, so this process could not handle an output that fails.
+fn describe_goose() -> anyhow::Result<u8> {
+    let mut command = process::Command::new(env::current_exe()?);
+    let described = command.args(env::args_os().skip(1)).env(DESCRIBES_GOOSE, "1").output()?;
+    kit_output::stdout().write_all(&described.stdout)?;
+    kit_output::stderr().write_all(&described.stderr)?;
+    Ok(if described.status.success() { 0 } else { EXIT_USAGE })
 }
 
 fn until_signal(measure: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {

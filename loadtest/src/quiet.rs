@@ -1,49 +1,70 @@
-//! Keeps goose's own lines from the standard output.
+//! Keeps goose's own lines from the outputs of the program.
 //!
-//! goose prints "1000 users launched." whatever its options say. While a [`Quiet`] exists, the standard output of the whole
-//! process is a pipe, and a thread passes on only the wanted lines.
+//! goose prints "1000 users launched." whatever its options say, and it panics if an output is closed. While a [`Quiet`]
+//! exists, both outputs of the whole process are pipes, and threads pass the wanted lines on to [`kit_output`].
 
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::fd::AsFd as _;
+use std::io::{self, BufRead as _, BufReader};
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::thread::{self, JoinHandle};
 
-use rustix::stdio::dup2_stdout;
+use kit_output::Stream;
+use rustix::stdio::{dup2_stderr, dup2_stdout, stderr, stdout};
 
-/// Restores the standard output when it is dropped. Start no program meanwhile: it would keep the pipe open.
+/// Restores the outputs when it is dropped. Start no program meanwhile: it would keep the pipes open.
 pub(crate) struct Quiet {
-    stdout: File,
-    filter: Option<JoinHandle<()>>,
+    _outputs: [Filter; 2],
 }
 
 impl Quiet {
-    /// Discards all lines.
+    /// Discards all lines of the standard output.
     pub(crate) fn begin() -> io::Result<Self> {
         Self::except(|_| false)
     }
 
-    /// Discards all lines except the wanted ones.
+    /// Discards all lines of the standard output except the wanted ones.
     pub(crate) fn except(is_wanted: fn(&str) -> bool) -> io::Result<Self> {
-        io::stdout().flush()?;
-        let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        let ((reader, writer), mut output) = (io::pipe()?, stdout.try_clone()?);
-        let filter = thread::Builder::new().spawn(move || {
-            for line in BufReader::new(reader).lines().map_while(Result::ok).filter(|line| is_wanted(line)) {
-                // Ignore a closed pipe.
-                let _ = writeln!(output, "{line}");
-            }
-        })?;
-        dup2_stdout(writer)?;
-        Ok(Self { stdout, filter: Some(filter) })
+        let results = Filter::start(stdout(), |to| dup2_stdout(to), kit_output::stdout(), is_wanted)?;
+        let warnings = Filter::start(stderr(), |to| dup2_stderr(to), kit_output::stderr(), |_| true)?;
+        Ok(Self { _outputs: [results, warnings] })
     }
 }
 
-impl Drop for Quiet {
+/// Makes an output of the process a copy of this descriptor.
+type Redirect = fn(&OwnedFd) -> rustix::io::Result<()>;
+
+/// One output that is replaced by a pipe.
+struct Filter {
+    original: OwnedFd,
+    redirect: Redirect,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Filter {
+    fn start(
+        output: BorrowedFd<'_>,
+        redirect: Redirect,
+        stream: Stream,
+        is_wanted: fn(&str) -> bool,
+    ) -> io::Result<Self> {
+        let (original, (reader, writer)) = (output.try_clone_to_owned()?, io::pipe()?);
+        let thread = thread::Builder::new().spawn(move || {
+            for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
+                let line = String::from_utf8_lossy(&line);
+                if is_wanted(&line) {
+                    stream.print(format_args!("{line}\n"));
+                }
+            }
+        })?;
+        redirect(&writer.into())?;
+        Ok(Self { original, redirect, thread: Some(thread) })
+    }
+}
+
+impl Drop for Filter {
     fn drop(&mut self) {
-        let _ = io::stdout().flush();
         // This closes the pipe, which ends the thread after its last line.
-        if dup2_stdout(&self.stdout).is_ok() {
-            let _ = self.filter.take().map(JoinHandle::join);
+        if (self.redirect)(&self.original).is_ok() {
+            let _ = self.thread.take().map(JoinHandle::join);
         }
     }
 }

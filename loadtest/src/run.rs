@@ -1,10 +1,10 @@
 //! `loadtest run`: runs a k6 script, and ends as k6 does.
 
-use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use goose_k6::{Exit, RunArgs};
+use kit_output::{errln, out};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
@@ -12,7 +12,6 @@ use crate::quiet::Quiet;
 
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
 /// process.
-#[allow(clippy::print_stderr)]
 pub fn run(args: RunArgs) -> anyhow::Result<u8> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
@@ -21,13 +20,13 @@ pub fn run(args: RunArgs) -> anyhow::Result<u8> {
         flag::register_conditional_shutdown(signal, Exit::Interrupted as i32, Arc::clone(&interrupted))?;
         flag::register(signal, Arc::clone(&interrupted))?;
     }
+    kit_output::watch_signals()?;
     // A program may read the JSON that `handleSummary` writes to the standard output.
     let quiet = Quiet::begin()?;
     let outcome = goose_k6::run(args, None, &interrupted);
     drop(quiet);
-    // Ignore a closed pipe.
-    let _ = io::stdout().write_all(outcome.summary.as_bytes()).and_then(|()| io::stdout().flush());
+    out!("{}", outcome.summary);
     let Some(failure) = outcome.failure else { return Ok(0) };
-    eprintln!("loadtest: {}", failure.message);
+    errln!("loadtest: {}", failure.message);
     Ok(failure.exit as u8)
 }

@@ -14,6 +14,7 @@ use buyers::{Plan, Progress, RunId, judge, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
+use kit_output::{errln, out, outln};
 use service_kit::input::without_password;
 
 use crate::attack::{self, Purchases};
@@ -35,11 +36,10 @@ struct Sale {
 }
 
 impl Sale {
-    #[allow(clippy::print_stderr)]
     async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
         let buyer = self.next_buyer.fetch_add(1, Ordering::Relaxed);
         if buyer == 0 {
-            eprintln!("the sale has begun; Ctrl-C ends it early");
+            errln!("the sale has begun; Ctrl-C ends it early");
         }
         let order = self.plan.burst_order(buyer);
         self.purchases.send(user, &order, 0).await.map(drop)
@@ -47,7 +47,6 @@ impl Sale {
 }
 
 /// Runs the sale and the audit, and returns the exit status.
-#[allow(clippy::print_stdout)]
 pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let goose = &args.goose;
     if goose.list || goose.scenarios_list || goose.version || goose.render_report.is_some() {
@@ -100,13 +99,15 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let is_cut_short = is_cut_short(&metrics, planned_buyers, report.buyers as usize);
     let money = report.charge_strategy.unwrap_or(plan.charge_strategy());
     let strategies = [judge::strategy(args.strategy, vec![report])];
-    println!("\n{}", report::table(&strategies));
-    println!(
+    outln!("\n{}", report::table(&strategies));
+    outln!(
         "{} events with {} seats each, charge strategy {money}, {}.",
-        args.events, args.capacity, target.name
+        args.events,
+        args.capacity,
+        target.name
     );
     for threshold in &missed {
-        println!("threshold missed: {threshold}");
+        outln!("threshold missed: {threshold}");
     }
     let status = judge::exit_status(&strategies, !missed.is_empty());
     ensure!(status != 0 || !is_cut_short, "the sale was stopped before its end");
@@ -114,7 +115,6 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
 }
 
 /// Runs goose, and prints its metrics at the end. It prints them itself only if an option asks for them earlier.
-#[allow(clippy::print_stdout)]
 async fn run_and_print_metrics(
     config: GooseConfiguration,
     scenario: Scenario,
@@ -128,7 +128,7 @@ async fn run_and_print_metrics(
     let metrics = attack::run(config, scenario).await?;
     drop(quiet);
     if is_wanted {
-        print!("{metrics}");
+        out!("{metrics}");
     }
     Ok(metrics)
 }

@@ -88,7 +88,7 @@ impl Target {
                 break url.to_owned();
             }
         };
-        // Read on: the program would fail if its output were closed.
+        // Read on: an earlier release would fail if its output were closed.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
         let database = if given(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
         let passing = match args.lock_pass_on.map(|time| time.as_millis()) {

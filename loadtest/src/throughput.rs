@@ -8,6 +8,7 @@ mod measure;
 use std::collections::{BTreeMap, BTreeSet};
 
 use buyers::stats::median;
+use kit_output::{errln, outln};
 use service_kit::Machine;
 use ticketing_types::Strategy;
 
@@ -27,7 +28,6 @@ struct Contender {
 }
 
 /// Measures, and prints the medians.
-#[allow(clippy::print_stdout)]
 pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     let mut contenders = vec![Contender::new("this", Target::open(&args.shop).await?)];
     if let Some(program) = &args.against {
@@ -41,11 +41,7 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
             }
         }
     }
-    println!(
-        "{}\n{}",
-        table(&args.strategies, &contenders),
-        settings(args, &contenders[0].target).trim_end()
-    );
+    outln!("{}\n{}", table(&args.strategies, &contenders), settings(args, &contenders[0].target).trim_end());
     let mut figures = contenders.iter().flat_map(|contender| contender.figures.keys());
     Ok(if figures.any(|(_, figure)| *figure == Figure::Unanswered) { EXIT_UNKNOWN } else { 0 })
 }
@@ -55,7 +51,6 @@ impl Contender {
         Self { name, target, figures: BTreeMap::new() }
     }
 
-    #[allow(clippy::print_stderr)]
     async fn measure(
         &mut self,
         args: &ThroughputArgs,
@@ -66,7 +61,7 @@ impl Contender {
             let figures = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
             if let Some((figure, value)) = figures.first() {
                 let (name, strategy) = (self.name, strategy.name());
-                eprintln!(
+                errln!(
                     "round {}/{} {name:<8} {strategy:<13} {value:7.1}  {}",
                     round + 1,
                     args.rounds,

@@ -10,6 +10,7 @@
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Program`] starts, stops and kills a real program.
 //! * [`skip()`] reports a test that lacks a program.
+#![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod commits;
 mod cut;

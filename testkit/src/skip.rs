@@ -15,5 +15,7 @@ pub fn skip(needs: &str) {
 pub fn skip_on_this_system(needs: &str) {
     let line = format!("SKIPPED: {} needs {needs}\n", std::thread::current().name().unwrap_or("a test"));
     // `cargo test` hides what a passing test writes with `eprintln!`, but not this.
-    _ = std::io::stderr().write_all(line.as_bytes());
+    #[expect(clippy::disallowed_methods, reason = "only tests run this")]
+    let mut stderr = std::io::stderr();
+    _ = stderr.write_all(line.as_bytes());
 }

@@ -28,6 +28,7 @@ pub(super) async fn run(
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
     let signals: io::Result<Vec<_>> = kinds.into_iter().map(signal).collect();
     let mut signals = signals.map_err(|error| error.to_string())?;
+    kit_output::watch_signals().map_err(|error| error.to_string())?;
     let mut stopped = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
     loop {
         let sources = watch.then(|| Sources::of(program));
@@ -57,7 +58,7 @@ pub(super) async fn run(
 
 async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
     let _orphans = Orphans::adopt();
-    let progress = ProgressBar::new_spinner()
+    let progress = kit_output::progress_bar(None)
         .with_style(ProgressStyle::with_template("{spinner} {msg} {pos}").expect("the template is valid"))
         .with_message(tr!(
             lang,

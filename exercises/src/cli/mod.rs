@@ -9,18 +9,19 @@ mod table;
 mod watch;
 
 use std::ffi::OsString;
-use std::io::{Write as _, stderr, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
+use kit_output::{errln, outln};
 
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::program::Program;
 use lang::{Lang, tr};
 use starters::Language;
 
-const COULD_NOT_RUN: u8 = 3;
+/// The exit status if there is no verdict.
+pub const COULD_NOT_RUN: u8 = 3;
 const TEXT_WIDTH: usize = 80;
 
 /// Fix a race in your own program, in any language; a judge tries the orders of its calls
@@ -160,12 +161,12 @@ fn could_not_run(lang: Lang, reason: &str) -> u8 {
     COULD_NOT_RUN
 }
 
-/// `println!`, but a closed pipe causes no panic.
+/// Prints a part of the result.
 fn say(text: &str) {
-    let _ = writeln!(stdout(), "{text}");
+    outln!("{text}");
 }
 
 /// Prints to standard error. All that can differ between two runs goes here.
 fn note(text: &str) {
-    let _ = writeln!(stderr(), "{text}");
+    errln!("{text}");
 }

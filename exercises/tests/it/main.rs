@@ -1,4 +1,5 @@
 //! The judge as a learner uses it: the real program, with real programs in Python, Rust and sh.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod attempts;

@@ -23,7 +23,7 @@ pub(crate) fn bar(is_quiet: bool) -> ProgressBar {
     if is_quiet {
         ProgressBar::hidden()
     } else {
-        ProgressBar::new(100).with_style(style.progress_chars("=>-"))
+        kit_output::progress_bar(Some(100)).with_style(style.progress_chars("=>-"))
     }
 }
 

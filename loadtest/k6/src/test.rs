@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
-use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle, Thread};
@@ -136,9 +135,9 @@ impl Test {
         self.metrics.lock().add_built_in(samples, &tags);
     }
 
-    /// Writes to the standard error, above the progress bar. Ignores a closed pipe.
+    /// Writes to the standard error, above the progress bar.
     pub(crate) fn print(&self, text: &str) {
-        let _ = self.bar.suspend(|| std::io::stderr().write_all(text.as_bytes()));
+        self.bar.suspend(|| kit_output::stderr().print(text));
     }
 
     pub(crate) fn log(&self, level: &str, message: impl Display) {

@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use buyers::{Phase, Progress, RoundReport};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use kit_output::{errln, outln};
 
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) struct Meter(ProgressBar);
 
-#[allow(clippy::print_stdout, clippy::print_stderr)]
 impl Meter {
     /// Begins a comparison with so many rounds, those of all sides together.
     pub(super) fn new(rounds: u64) -> Self {
         let style =
             ProgressStyle::with_template("{bar:16} {percent:>3}% {wide_msg}").expect("a valid template");
-        Self(ProgressBar::new(rounds).with_style(style).with_finish(ProgressFinish::AndClear))
+        Self(kit_output::progress_bar(Some(rounds)).with_style(style).with_finish(ProgressFinish::AndClear))
     }
 
     pub(super) fn begin(&self, title: &str) {
         if self.0.is_hidden() {
-            eprintln!("{title}");
+            errln!("{title}");
         }
     }
 
@@ -54,12 +54,12 @@ impl Meter {
         self.0.inc(1);
         if let Some(report) = report.filter(|_| self.0.is_hidden()) {
             let seconds = report.wall_ms / 1000.0;
-            eprintln!("{round} {setting:<14} {seconds:5.1} s  {}: {}", report.verdict, report.reason);
+            errln!("{round} {setting:<14} {seconds:5.1} s  {}: {}", report.verdict, report.reason);
         }
     }
 
     /// Prints to the standard output, above the bar.
     pub(super) fn print(&self, text: &str) {
-        self.0.suspend(|| println!("{text}"));
+        self.0.suspend(|| outln!("{text}"));
     }
 }

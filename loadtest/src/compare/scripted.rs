@@ -17,6 +17,7 @@ use buyers::judge::Promises;
 use buyers::{Plan, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge};
 use clap::Parser as _;
 use goose_k6::{Exit, Outcome, RunArgs};
+use kit_output::{errln, out, outln};
 use serde::Serialize;
 use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
@@ -44,7 +45,6 @@ struct Run {
     notes: Vec<String>,
 }
 
-#[allow(clippy::print_stdout, clippy::print_stderr)]
 pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
     ensure!(script.is_file(), "cannot read {}: a script is a file", script.display());
     ensure!(
@@ -54,13 +54,13 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
     let (mut runs, mut strategies) = (Vec::new(), args.strategies.clone());
     for round in 1..=args.rounds {
         for &strategy in &strategies {
-            eprintln!("round {round}/{} {strategy}", args.rounds);
+            errln!("round {round}/{} {strategy}", args.rounds);
             runs.push(one_run(args, script, strategy).await?);
         }
         strategies.rotate_left(1);
     }
     runs.sort_by_key(|run| args.strategies.iter().position(|&strategy| strategy == run.strategy));
-    print!("\n{}", table(&runs));
+    out!("\n{}", table(&runs));
     let money = match args.charge_strategy {
         Some(strategy) => format!("All runs have the charge strategy {strategy}."),
         None => {
@@ -69,11 +69,11 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
                 .to_owned()
         }
     };
-    print!("{}", report::wrap(&money, 0));
+    out!("{}", report::wrap(&money, 0));
     let file = args.out.join("script.json");
     std::fs::write(&file, serde_json::to_vec_pretty(&runs)?)
         .with_context(|| format!("cannot write {}", file.display()))?;
-    println!("The audits are in {}.", file.display());
+    outln!("The audits are in {}.", file.display());
 
     let side =
         |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };

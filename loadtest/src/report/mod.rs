@@ -11,6 +11,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use buyers::{Record, StrategyReport};
 use chrono::{DateTime, Utc};
+use kit_output::errln;
 use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
@@ -129,13 +130,12 @@ impl Timeline {
 }
 
 /// Writes both files.
-#[allow(clippy::print_stderr)]
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let json = serde_json::to_string_pretty(comparison).context("cannot write the report as JSON")?;
     for (name, text) in [("report.json", json), ("report.html", html::page(comparison))] {
         let path = folder.join(name);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-        eprintln!("wrote {}", path.display());
+        errln!("wrote {}", path.display());
     }
     Ok(())
 }

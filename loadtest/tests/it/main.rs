@@ -1,4 +1,5 @@
 //! The program `loadtest` with real shops, and with toy shops that break one promise each.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 #[path = "../../../services/buyers/tests/it/toy.rs"]

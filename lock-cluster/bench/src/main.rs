@@ -7,6 +7,7 @@
 //! The comparison is fair to etcd: it is used through gRPC and its own lock service, each client has a connection to
 //! etcd's leader and a lease that needs no keep-alive. The clusters take turns, and ratios are calculated within a
 //! round, so that a busy minute affects both.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool for developers")]
 
 mod cluster;
 mod etcd;

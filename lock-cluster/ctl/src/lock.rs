@@ -10,11 +10,12 @@
 //! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it uses the terminal
 //! as it would alone. The lock is released when the command and all its descendants have ended.
 
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use kit_output::errln;
 use lock_client::{ClientConfig, Grant, LockClient};
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use tokio::signal::unix::{SignalKind, signal};
@@ -73,7 +74,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     let command = match start(grant, args) {
         Ok(command) => command,
         Err(error) => {
-            eprintln!("lockctl: {}: {error}", args.command[0].display());
+            errln!("lockctl: {}: {error}", args.command[0].display());
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound { 127 } else { 126 }));
         }
     };
@@ -106,8 +107,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     spawn_blocking(move || family::end(grace, &[])).await?;
     let (code, why) = ended?;
     if were_left {
-        // Only now, because a write can block. It fails if the terminal is closed.
-        let _ = writeln!(io::stderr(), "lockctl: {why}; stopped the command's remaining processes");
+        errln!("lockctl: {why}; stopped the command's remaining processes");
     }
     Ok(code)
 }

@@ -24,6 +24,7 @@
 //! | 70 | the lock was lost while the command ran; the command was killed |
 //! | 75 | the lock was not granted in time |
 //! | 126, 127 | the command could not be run, or was not found |
+//! | 141 | the reader of a table or of JSON has closed its pipe; the command was executed |
 //! | other | `lock` returns the exit code of the command; 128 + n if signal n ended it |
 
 mod args;
@@ -41,22 +42,19 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser};
+use kit_output::{Output, errln};
 use lock_client::{ClusterClient, LockError};
 
 use args::{Args, Command};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let args = Args::parse();
-    match run(args).await {
-        Ok(code) => code,
-        // Like a program that SIGPIPE has ended, because its reader is gone.
-        Err(error) if is_broken_pipe(&error) => ExitCode::from(128 + 13),
-        Err(error) => {
-            eprintln!("lockctl: {error:#}");
-            exit_code(&error)
-        }
-    }
+    let output = Output::start("lockctl");
+    let status = match Args::try_parse() {
+        Ok(args) => run(args).await.unwrap_or_else(|error| report(&error)),
+        Err(error) => kit_output::usage(&error, 2),
+    };
+    output.finish(status, 1)
 }
 
 async fn run(args: Args) -> anyhow::Result<ExitCode> {
@@ -76,11 +74,11 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
             show::break_lock(&cluster, &name, fencing_token, json).await
         }
         Command::Watch { .. } => {
-            eprintln!("lockctl: `watch` was removed: run `watch lockctl list` (see docs/upgrading.md)");
+            errln!("lockctl: `watch` was removed: run `watch lockctl list` (see docs/upgrading.md)");
             Ok(ExitCode::from(2))
         }
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Args::command(), "lockctl", &mut std::io::stdout());
+            kit_output::completions(shell, Args::command(), "lockctl");
             Ok(ExitCode::SUCCESS)
         }
         Command::Status => show::status(&cluster, json).await,
@@ -90,7 +88,13 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn exit_code(error: &anyhow::Error) -> ExitCode {
+/// Prints the error, and returns its exit code.
+fn report(error: &anyhow::Error) -> ExitCode {
+    if is_broken_pipe(error) {
+        // Like a program that SIGPIPE has ended, because its reader is gone.
+        return ExitCode::from(128 + 13);
+    }
+    errln!("lockctl: {error:#}");
     match error.downcast_ref::<LockError>() {
         Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(75),
         Some(LockError::Unavailable { .. }) => ExitCode::from(69),

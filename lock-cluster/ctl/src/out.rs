@@ -1,10 +1,11 @@
 //! Writes to standard output. `println!` would panic when the reader of a pipe is gone (`lockctl list | head`) or a disk is
-//! full.
+//! full. These functions may block, because a command prints only when its work is done.
 
 use std::fmt::Display;
 use std::io::{self, Write};
 
 /// Prints without buffering.
+#[expect(clippy::disallowed_methods, reason = "the error decides the exit code")]
 pub(crate) fn say(text: impl Display) -> io::Result<()> {
     let mut out = io::stdout().lock();
     write!(out, "{text}")?;

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use kit_output::errln;
 use lock_api::{ClusterStatus, Lock, Role};
 use lock_client::{ClusterClient, LockError};
 
@@ -42,7 +43,7 @@ fn row(lock: &Lock) -> [String; 5] {
 
 pub(crate) async fn show(cluster: &ClusterClient, name: &str, json: bool) -> anyhow::Result<ExitCode> {
     let Some(lock) = cluster.lock(name).await? else {
-        eprintln!("{} is free", printable(name));
+        errln!("{} is free", printable(name));
         return Ok(ExitCode::FAILURE);
     };
     if json {

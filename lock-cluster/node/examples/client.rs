@@ -3,6 +3,7 @@
 //! ```text
 //! cargo run -p lock-node --example client -- http://127.0.0.1:8501 http://127.0.0.1:8502 http://127.0.0.1:8503
 //! ```
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;
 

@@ -6,6 +6,7 @@
 //!
 //! A lone node survives its own crashes, as every grant is on its disk before it is answered. It does not survive its
 //! machine: for that there are three (`three_in_one_process`, or one in each of three programs).
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::path::Path;
 use std::time::Duration;

@@ -6,6 +6,7 @@
 //!
 //! In production the three are in three programs on three machines, each started with the same list of members and
 //! its own id; nothing else in the code changes.
+#![allow(clippy::print_stdout, reason = "an example")]
 
 use std::path::Path;
 use std::time::Duration;

@@ -11,7 +11,10 @@
 //!
 //! Prints `ready http://…` when it answers clients. `/readyz` says whether there is a leader, too.
 
+use std::process::ExitCode;
+
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use kit_output::{Output, announce, errln};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
 use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
@@ -49,14 +52,28 @@ for the others, and without --bootstrap; then run\n\n    \
 lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
 To replace a member whose disk is lost: add another one in the same way, then run\n\n    lockctl members remove OLD_ID";
 
-fn main() -> anyhow::Result<()> {
+fn main() -> ExitCode {
+    let output = Output::start("lock-node");
     let mut command = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
-    let matches = command.get_matches_mut();
-    if let Ok(Command::Completions { shell }) = Command::from_arg_matches(&matches) {
-        clap_complete::generate(shell, &mut command, "lock-node", &mut std::io::stdout());
+    let status = match command.try_get_matches_from_mut(std::env::args_os()) {
+        Ok(matches) => run_command(command, &matches).map_or_else(
+            |error| {
+                errln!("Error: {error:?}");
+                ExitCode::FAILURE
+            },
+            |()| ExitCode::SUCCESS,
+        ),
+        Err(error) => kit_output::usage(&error, 2),
+    };
+    output.finish(status, 1)
+}
+
+fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Result<()> {
+    if let Ok(Command::Completions { shell }) = Command::from_arg_matches(matches) {
+        kit_output::completions(shell, command, "lock-node");
         return Ok(());
     }
-    let args = Args::from_arg_matches(&matches)?;
+    let args = Args::from_arg_matches(matches)?;
     limits::raise_nofile();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(args.worker_threads.into())
@@ -73,7 +90,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     telemetry::init(&args.telemetry);
     let shutdown = shutdown::on_signal()?;
     let node = Node::start(args.node.into_config()?).await?;
-    println!("ready {}", node.client_url());
+    announce!("ready {}", node.client_url());
     let failed = tokio::select! {
         () = shutdown.cancelled() => None,
         why = node.failed() => Some(why),

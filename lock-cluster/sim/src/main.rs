@@ -1,4 +1,5 @@
 //! `lock-sim`: runs the simulation with many seeds, and shows the events of one seed.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool for developers")]
 
 use std::ops::RangeInclusive;
 use std::process::ExitCode;

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::builder::ArgPredicate;
+use kit_output::announce;
 use last_ticket::lab::LabArgs;
 use last_ticket::{EmbeddedMember, Suite, SuiteConfig};
 use lock_node::cli::EmbeddedNodeArgs;
@@ -112,7 +113,6 @@ impl Service {
     ///
     /// # Errors
     /// The service cannot start, or a part of it failed.
-    #[allow(clippy::print_stdout)]
     pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let stop = shutdown.clone();
         let mut invitation = None;
@@ -142,7 +142,7 @@ impl Service {
                 let token = &mut config.presenter.presenter_token;
                 // Others in the network can reach this address. Without a token they could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
-                    println!("presenter's token {}", token.insert(random_secret()).expose());
+                    announce!("presenter's token {}", token.insert(random_secret()).expose());
                 }
                 (None, boxoffice::start(config, stop))
             }
@@ -154,7 +154,7 @@ impl Service {
                 running.join().await
             }
             (Ok(running), None) => {
-                println!("ready http://{}", running.addr);
+                announce!("ready http://{}", running.addr);
                 running.join().await
             }
             (Err(error), _) => Err(error),
@@ -170,7 +170,6 @@ impl Service {
 ///
 /// # Errors
 /// A part cannot start, or failed.
-#[allow(clippy::print_stdout)]
 pub(crate) async fn run_all(mut config: SuiteConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
     let phones = config.phones.then(|| Invitation::for_phones(&mut config)).transpose()?;
     // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
@@ -181,7 +180,7 @@ pub(crate) async fn run_all(mut config: SuiteConfig, shutdown: CancellationToken
     };
     welcome::print(&suite.front_door(), phones);
     stop.cancelled().await;
-    println!("stopping");
+    announce!("stopping");
     suite.stop().await
 }
 

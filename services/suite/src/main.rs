@@ -8,6 +8,7 @@ use std::thread;
 
 use clap::{CommandFactory as _, Parser as _};
 use cli::Command;
+use kit_output::{Output, errln};
 use last_ticket::lab;
 use service_kit::{limits, shutdown, telemetry, traces};
 
@@ -15,8 +16,22 @@ use service_kit::{limits, shutdown, telemetry, traces};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> anyhow::Result<ExitCode> {
-    let args = cli::Args::parse_from(cli::arguments());
+fn main() -> ExitCode {
+    let output = Output::start("last-ticket");
+    let args = match cli::Args::try_parse_from(cli::arguments()) {
+        Ok(args) => args,
+        Err(error) => return output.finish(kit_output::usage(&error, 2), 1),
+    };
+    let failed = match args.command {
+        Some(Command::Lab(_)) => lab::COULD_NOT_RUN,
+        Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
+        _ => 1,
+    };
+    let status = run_in_runtime(args).inspect_err(|error| errln!("Error: {error:?}"));
+    output.finish(status.unwrap_or(failed.into()), failed)
+}
+
+fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     // In the whole shop, inventory and the front door have their own threads. So the other parts need one thread less.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
     let threads = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
@@ -42,7 +57,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Exercise(args)) => return Ok(exercises::run(args).await),
         Some(Command::Service(service)) => service.run(shutdown::on_signal()?).await?,
         Some(Command::Completions { shell }) => {
-            clap_complete::generate(shell, &mut cli::Args::command(), "last-ticket", &mut std::io::stdout());
+            kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
         None => cli::run_all(args.suite, shutdown::on_signal()?).await?,
     }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use kit_output::announce;
 use last_ticket::{SuiteConfig, ready};
 use service_kit::Secret;
 
@@ -50,7 +51,7 @@ impl Invitation {
             tracing::warn!("still waiting for the services: {error:#}");
         }
         let Self { url, presenter } = self;
-        println!(
+        announce!(
             "ready {url}
 
   API                 {url}/docs
@@ -65,19 +66,19 @@ pub(crate) fn print(door: &str, phones: Option<Invitation>) {
     // Cargo sets this variable for a program that it runs.
     let loadtest =
         if std::env::var_os("CARGO").is_some() { "cargo run --bin loadtest --" } else { "loadtest" };
-    println!("ready {door}\n");
+    announce!("ready {door}\n");
     match phones {
-        Some(Invitation { url, presenter }) => println!(
+        Some(Invitation { url, presenter }) => announce!(
             "  for the presenter   {url}/#{presenter}
   for phones          {url}/buy"
         ),
-        None => println!(
+        None => announce!(
             "  page                {door}/
   start a race        curl -s {door}/v1/rounds -H 'content-type: application/json' -d '{{\"strategy\":\"none\",\"capacity\":10,\"buyers\":100}}'
   compare strategies  {loadtest} compare --target {door}"
         ),
     }
-    println!("  API                 {door}/docs\n  stop                Ctrl-C\n");
+    announce!("  API                 {door}/docs\n  stop                Ctrl-C\n");
 }
 
 pub(crate) fn random_secret() -> Secret {

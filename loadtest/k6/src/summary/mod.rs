@@ -2,7 +2,6 @@
 
 pub(crate) mod text;
 
-use std::io::IsTerminal as _;
 use std::path::Path;
 
 use md5::{Digest as _, Md5};
@@ -37,8 +36,8 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
         "options": { "summaryTrendStats": stats, "summaryTimeUnit": options.time_unit, "noColor": true },
         "state": {
             "testRunDurationMs": ms(test.elapsed()),
-            "isStdOutTTY": std::io::stdout().is_terminal(),
-            "isStdErrTTY": std::io::stderr().is_terminal(),
+            "isStdOutTTY": kit_output::stdout().is_terminal(),
+            "isStdErrTTY": kit_output::stderr().is_terminal(),
         },
     });
     if let Some(setup) = test.load.get().and_then(|load| load.data.as_ref()?.parse().ok()) {

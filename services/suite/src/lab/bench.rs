@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
+use kit_output::outln;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -74,8 +75,8 @@ impl Bench {
         let url = match &target {
             Some(url) if !needs_own => url.clone(),
             target => {
-                target.iter().for_each(|_| say_line!("{}", say(words::NOT_TARGET)));
-                say_line!("{}", say(words::STARTING));
+                target.iter().for_each(|_| outln!("{}", say(words::NOT_TARGET)));
+                outln!("{}", say(words::STARTING));
                 let dir = tempfile::tempdir().context("cannot create a temporary folder")?;
                 let config = SuiteConfig::on_free_ports(dir.path())?;
                 let suite = Suite::start(config.clone(), CancellationToken::new()).await?;
@@ -86,7 +87,7 @@ impl Bench {
         };
         let peer = |url: &String| Peer::new(&http_client(), "the shop", std::slice::from_ref(url), TIMEOUT);
         let stage = target.as_ref().unwrap_or(&url);
-        say_line!(
+        outln!(
             "{} {}/{}",
             say(words::WATCH),
             input::without_password(stage),
@@ -230,7 +231,7 @@ impl Bench {
     /// Waits for the Enter key, if a person runs the lab.
     pub(super) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
         if self.is_interactive {
-            say_line!();
+            outln!();
             terminal::read_line(&self.say(prompt)).await?;
         }
         Ok(())
@@ -263,7 +264,7 @@ impl Bench {
     /// Prints a table. The first row has the heads.
     pub(super) fn table(&self, rows: &[Vec<String>]) {
         self.result.get_or_init(|| rows.to_vec());
-        say_line!("\n{}", terminal::table(rows));
+        outln!("\n{}", terminal::table(rows));
     }
 }
 

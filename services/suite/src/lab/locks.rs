@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::{Plan, Progress, RunId, burst};
+use kit_output::outln;
 use lock_client::{ClientConfig, LockClient, LockError};
 use ticketing_types::Strategy;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -91,7 +92,7 @@ pub(super) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));
     bench.table(&rows);
     if let Err(reason) = in_go {
-        say_line!("\n{reason}");
+        outln!("\n{reason}");
     }
     Ok((short > Duration::from_secs(1) && long > short).then_some(2))
 }
@@ -115,7 +116,7 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;
-    say_line!("{}", bench.say(COMPILING)); // the first time, Go also compiles its library
+    outln!("{}", bench.say(COMPILING)); // the first time, Go also compiles its library
     let built = build.wait_with_output().await?;
     ensure!(built.status.success(), "go build article.go: {}", String::from_utf8_lossy(&built.stderr));
     let urls = lock_urls(bench).await?.join(",");

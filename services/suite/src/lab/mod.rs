@@ -13,14 +13,6 @@
 //! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
 //! | `orders` | the race of lab 1 as a small model |
 
-/// `println!`, but a reader that has seen enough (`head`, for example) causes no panic.
-macro_rules! say_line {
-    ($($text:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stdout(), $($text)*);
-    }};
-}
-
 mod bench;
 mod cluster;
 mod locks;
@@ -37,11 +29,15 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::builder::FalseyValueParser;
+use kit_output::{errln, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
 use bench::{Bench, Part};
 use page::Page;
 use words::Lang;
+
+/// The exit status of a lab that could not run.
+pub const COULD_NOT_RUN: u8 = 3;
 
 /// The order in which the labs build on each other.
 const PATH: [usize; page::LABS] = [1, 2, 3, 4, 5, 12, 6, 7, 8, 9, 10, 11];
@@ -105,16 +101,16 @@ impl LabArgs {
 pub async fn run(args: LabArgs) -> ExitCode {
     let Some(number) = &args.number else {
         for number in 1..=page::LABS {
-            say_line!("{number:>3}  {}", Page::read(number, args.lang).title);
+            outln!("{number:>3}  {}", Page::read(number, args.lang).title);
         }
-        say_line!("\n{} {}", words::START[args.lang as usize], command(1, args.lang));
+        outln!("\n{} {}", words::START[args.lang as usize], command(1, args.lang));
         return ExitCode::SUCCESS;
     };
     match run_lab(number, &args).await {
         Ok(seen) => ExitCode::from(u8::from(!seen)),
         Err(error) => {
-            eprintln!("{} {error:#}", words::CANNOT_RUN[args.lang as usize]);
-            ExitCode::from(3)
+            errln!("{} {error:#}", words::CANNOT_RUN[args.lang as usize]);
+            ExitCode::from(COULD_NOT_RUN)
         }
     }
 }
@@ -127,7 +123,7 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
         known.with_context(|| format!("{} {number}. {}", say(words::NO_LAB), say(words::ALL_LABS)))?;
     let page = Page::read(number, lang);
     if args.why || args.commands {
-        say_line!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });
+        outln!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });
         return Ok(true);
     }
     let guesses = page.guesses.len();
@@ -135,9 +131,9 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
     ensure!(is_offered, "{} {guesses}", say(words::NO_SUCH_GUESS));
 
     let title = format!("{} {number}: {}", say(words::LAB), page.title);
-    say_line!("{title}\n\n{}\n", terminal::paragraph(&page.question));
-    page.guesses.iter().for_each(|guess| say_line!("  {guess}"));
-    say_line!();
+    outln!("{title}\n\n{}\n", terminal::paragraph(&page.question));
+    page.guesses.iter().for_each(|guess| outln!("  {guess}"));
+    outln!();
     let shutdown = shutdown::on_signal()?;
     let bench = Bench::open(args, number == 10).await?;
     let lab = async {
@@ -152,10 +148,10 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
         let right = play(number, &bench).await?;
         let verdict = verdict(&page, guess, right, lang);
         bench.show(&title, &page, Part::Result { verdict: &verdict }).await?;
-        say_line!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
-        say_line!("{} {} --commands", say(words::BY_HAND), command(number, lang));
+        outln!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
+        outln!("{} {} --commands", say(words::BY_HAND), command(number, lang));
         if let Some(next) = PATH.into_iter().skip_while(|lab| *lab != number).nth(1) {
-            say_line!("{} {}", say(words::NEXT), command(next, lang));
+            outln!("{} {}", say(words::NEXT), command(next, lang));
         }
         anyhow::Ok(right.is_some())
     };
@@ -164,7 +160,7 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
         () = shutdown.cancelled() => Err(anyhow::anyhow!("{}", say(words::STOPPED))),
     };
     if let Err(error) = bench.close().await {
-        eprintln!("{error:#}");
+        errln!("{error:#}");
     }
     seen
 }

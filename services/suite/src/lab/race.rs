@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use buyers::stats::median;
 use futures::future::join_all;
+use kit_output::outln;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
@@ -19,14 +20,14 @@ use super::words::*;
 pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
 
-    say_line!("\n{}", bench.say(ALL_ORDERS));
+    outln!("\n{}", bench.say(ALL_ORDERS));
     let orders = orders::all(bench.lang);
     let twice = orders.iter().filter(|(_, sold)| *sold == 2).count();
     let count = orders.len();
     let mut rows = vec![[vec![String::new(); 4], vec![bench.say(TICKETS)]].concat()];
     rows.extend(orders.into_iter().map(|(steps, sold)| [steps, vec![sold.to_string()]].concat()));
     bench.table(&rows);
-    say_line!("\n{} {}", bench.of(twice, count), bench.say(SELL_TWICE));
+    outln!("\n{} {}", bench.of(twice, count), bench.say(SELL_TWICE));
     Ok(sold.map(guess_for_sold))
 }
 

@@ -1,9 +1,10 @@
 //! Formats what a lab prints, and reads what the learner types.
 
-use std::io::{Write as _, stdin, stdout};
+use std::io::stdin;
 use std::thread;
 use std::time::Duration;
 
+use kit_output::out;
 use tokio::sync::oneshot;
 
 /// Columns of a printed paragraph.
@@ -40,8 +41,7 @@ pub(super) async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option
 
 /// Returns the next line, which is empty at the end of the input.
 pub(super) async fn read_line(prompt: &str) -> anyhow::Result<String> {
-    write!(stdout(), "{} ", paragraph(prompt))?;
-    stdout().flush()?;
+    out!("{} ", paragraph(prompt));
     // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
     let (sender, line) = oneshot::channel();
     thread::spawn(|| sender.send(stdin().lines().next()));

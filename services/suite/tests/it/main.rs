@@ -34,6 +34,7 @@
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
 //! | [`releases`] | the data, routes and flags of earlier releases |
 //! | [`lifecycle`] | starts, restarts, stops, and starts that fail |
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 mod api_document;

@@ -1,0 +1,113 @@
+//! [`Output`]: starts the queues, and decides how long the exit of the program waits for them.
+//!
+//! A result waits for its reader without a limit, as in other programs, because the reader may be a pager. All other text
+//! waits only while the reader accepts some of it. Ctrl-C or SIGTERM ends each wait.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+use std::{io, panic, thread};
+
+use signal_hook::consts::{SIGINT, SIGTERM};
+
+use crate::errln;
+use crate::sink::{Kind, SINKS};
+
+/// How long the exit waits for a reader that accepts nothing.
+const STALL_MAX: Duration = Duration::from_secs(3);
+/// How long the exit waits for a slow reader.
+const SLOW_MAX: Duration = Duration::from_secs(30);
+/// The wait polls, because a signal handler can only set a flag.
+const LOOK_EVERY: Duration = Duration::from_millis(2);
+
+static HAS_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+/// The outputs of a program. Until it is started, each write waits for the reader.
+#[derive(Debug)]
+#[must_use = "the last lines are lost without `finish`"]
+pub struct Output {
+    program: &'static str,
+    is_interrupted: fn() -> bool,
+}
+
+impl Output {
+    /// Starts the queues, and sends the messages of panics through them. Call it first in `main`.
+    pub fn start(program: &'static str) -> Self {
+        SINKS.both().into_iter().for_each(|sink| sink.start());
+        panic::set_hook(Box::new(|panic| {
+            let (thread, backtrace) = (thread::current(), Backtrace::capture());
+            errln!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+            if backtrace.status() == BacktraceStatus::Captured {
+                errln!("{backtrace}");
+            }
+        }));
+        Self { program, is_interrupted: || false }
+    }
+
+    /// Names how to notice Ctrl-C if a library replaces the handler of [`watch_signals`].
+    pub fn interrupted_if(mut self, is_interrupted: fn() -> bool) -> Self {
+        self.is_interrupted = is_interrupted;
+        self
+    }
+
+    /// Waits for the queues. Returns `status`, or `failed` in place of a success whose result was not written.
+    pub fn finish(self, status: ExitCode, failed: u8) -> ExitCode {
+        let has_result = || SINKS.stdout.state().pending(Kind::Result) > 0;
+        wait_while(|| has_result() && !HAS_SIGNAL.load(Relaxed) && !(self.is_interrupted)());
+        drain();
+        let failure = SINKS.stdout.state().failure.take();
+        if let Some(error) = &failure {
+            errln!("{}: cannot write to the standard output: {error}", self.program);
+            drain();
+        }
+        let is_lost = failure.is_some() || has_result();
+        if is_lost && status == ExitCode::SUCCESS { failed.into() } else { status }
+    }
+}
+
+impl Drop for Output {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            drain();
+        }
+    }
+}
+
+/// Lets Ctrl-C and SIGTERM end the wait of [`Output::finish`]. Call it wherever the program installs a handler for them:
+/// that handler remains until the exit, so these signals do not end the process by themselves.
+///
+/// # Errors
+/// The system refuses the handler.
+pub fn watch_signals() -> io::Result<()> {
+    for signal in [SIGINT, SIGTERM] {
+        signal_hook::flag::register(signal, HAS_SIGNAL.clone())?;
+    }
+    Ok(())
+}
+
+/// Waits at most `limit` for the queues. For a process that ends without [`Output::finish`].
+pub fn flush(limit: Duration) {
+    let began = Instant::now();
+    wait_while(|| began.elapsed() < limit && !SINKS.both().iter().all(|sink| sink.state().is_idle()));
+}
+
+/// Waits while a reader accepts text. The signal that has stopped the program does not end this wait; a further one does.
+fn drain() {
+    HAS_SIGNAL.store(false, Relaxed);
+    let began = Instant::now();
+    let is_flowing = || {
+        SINKS.both().iter().any(|sink| {
+            let state = sink.state();
+            !state.is_idle() && state.written_at.unwrap_or(began).max(began).elapsed() < STALL_MAX
+        })
+    };
+    wait_while(|| is_flowing() && began.elapsed() < SLOW_MAX && !HAS_SIGNAL.load(Relaxed));
+}
+
+fn wait_while(condition: impl Fn() -> bool) {
+    while condition() {
+        thread::sleep(LOOK_EVERY);
+    }
+}
