@@ -13,6 +13,7 @@
 //! | [`faults`], [`breakpoints`] | fault injection at named points; a request that runs step by step |
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
 //! | [`server`] | binds, serves, drains; [`Seats`] decides which connection is closed when a port is full |
+//! | [`free_ports`], [`ReservedPort`] | finds free ports, and keeps a port for a server that starts later |
 //! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
 //! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
 //! | [`bearer`], [`secret`] | tokens, and secrets from files or the environment |
@@ -51,6 +52,7 @@ mod outgoing;
 pub mod peer;
 mod ports;
 pub mod problem;
+mod reserved;
 pub mod seats;
 pub mod secret;
 pub mod server;
@@ -73,6 +75,7 @@ pub use outgoing::{NoResponse, Outgoing};
 pub use peer::{Answer, CallError, Peer, http_client, http_client_builder};
 pub use ports::free_ports;
 pub use problem::{FieldError, Problem};
+pub use reserved::ReservedPort;
 pub use seats::{Seat, Seats};
 pub use secret::Secret;
 pub use server::{Remote, Running, Starting, bind, serve};

@@ -74,6 +74,10 @@ impl Outgoing {
         let response = async {
             match inside {
                 Some(service) => self.send_inside(service, base_url).await,
+                // Another program may have the port of a service that has stopped.
+                None if crate::reserved::covers(base_url) => {
+                    Err(NoResponse::NotSent(format!("the service at {base_url} does not run")))
+                }
                 None => self.send_over_network(http, base_url).await,
             }
         };

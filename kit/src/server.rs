@@ -49,6 +49,7 @@ use crate::{
     limits,
     outgoing::Inside,
     problem::{self, Problem},
+    reserved,
     seats::{Seat, Seats},
 };
 
@@ -69,20 +70,22 @@ const REFUSE_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy)]
 pub struct Remote(pub SocketAddr);
 
-/// Listens on an address. An error names the address.
+/// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
-    let listen = || {
-        let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        socket.set_reuseaddr(true)?; // connections of the previous run may still exist
-        socket.bind(addr)?;
-        socket.listen(BACKLOG)
-    };
-    listen().map_err(|error: io::Error| match error.kind() {
+    let listener = reserved::take(addr).map_or_else(|| listen(addr), TcpListener::from_std);
+    listener.map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => {
             anyhow::anyhow!("cannot listen on {addr}: another program uses this port. Stop it, or choose another port with a flag")
         }
         _ => anyhow::Error::new(error).context(format!("cannot listen on {addr}")),
     })
+}
+
+pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?; // connections of the previous run may still exist
+    socket.bind(addr)?;
+    socket.listen(BACKLOG)
 }
 
 /// What the `start` function of a service returns.

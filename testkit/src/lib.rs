@@ -9,6 +9,7 @@
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Program`] starts, stops and kills a real program.
+//! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
 //! * [`skip()`] reports a test that lacks a program.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
@@ -19,6 +20,7 @@ mod documented;
 mod eventually;
 mod flags;
 mod lock_server;
+mod outputs;
 mod program;
 mod server;
 mod skip;
@@ -31,6 +33,7 @@ pub use documented::check_documented;
 pub use eventually::{eventually, found_within, wait_ready};
 pub use flags::check_flags;
 pub use lock_server::LockServer;
+pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use program::{Program, binary, free_ports};
 pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;

@@ -134,7 +134,7 @@ impl Program {
 }
 
 /// Uses the command `kill`, because the system call would need unsafe code.
-async fn send(pid: Option<u32>, signal: &str) -> anyhow::Result<()> {
+pub(crate) async fn send(pid: Option<u32>, signal: &str) -> anyhow::Result<()> {
     let pid = pid.context("has ended already")?;
     let status = Command::new("kill").arg(format!("-{signal}")).arg(pid.to_string()).status().await?;
     ensure!(status.success(), "cannot send SIG{signal} to {pid}");

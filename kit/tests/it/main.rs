@@ -5,4 +5,5 @@ mod answers;
 mod ending;
 mod faults;
 mod peer;
+mod reserved;
 mod support;

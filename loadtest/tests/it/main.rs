@@ -9,6 +9,7 @@ mod toy;
 mod causes;
 mod figures;
 mod k6;
+mod outputs;
 mod surroundings;
 
 use std::path::Path;

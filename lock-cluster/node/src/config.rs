@@ -151,6 +151,15 @@ impl NodeConfig {
     }
 }
 
+/// Where a node finds the addresses of the other members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Addresses {
+    /// In the log, because an administrator may have changed the members since this node was configured.
+    Logged,
+    /// In its configuration. The addresses in the log may belong to another cluster by now.
+    Configured,
+}
+
 /// Whether `host:port` is on this machine. A name other than `localhost` may resolve to any address.
 fn is_loopback(addr: &str) -> bool {
     let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);

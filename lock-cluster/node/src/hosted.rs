@@ -40,6 +40,19 @@ impl HostedNode {
         Self::watch(Node::start_with(config, SNAPSHOT_EVERY, Some(host.into())), shutdown).await
     }
 
+    /// Does the same as [`HostedNode::start_in`], for a program that hosts all members and may give them other ports at each
+    /// start. The member and its clients use only the addresses in `config`, never the earlier ones in the log.
+    ///
+    /// # Errors
+    /// The member did not start.
+    pub async fn start_among_all(
+        host: &str,
+        config: NodeConfig,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        Self::watch(Node::start_among_all(config, host), shutdown).await
+    }
+
     async fn watch(
         starting: BoxFuture<'static, anyhow::Result<Node>>,
         shutdown: &CancellationToken,

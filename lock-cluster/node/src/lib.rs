@@ -46,6 +46,7 @@ pub mod raft;
 pub mod replica;
 pub mod runtime;
 pub mod service;
+mod stored;
 mod upgrade;
 
 #[cfg(test)]
@@ -57,3 +58,4 @@ pub use hosted::HostedNode;
 pub use node::Node;
 pub use runtime::{ServiceRt, Tokio};
 pub use service::LockService;
+pub use stored::Stored;

@@ -22,7 +22,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::NodeConfig;
+use crate::config::{Addresses, NodeConfig};
 use crate::faults::NodeFaults;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
@@ -73,13 +73,22 @@ impl Node {
         host: Option<Arc<str>>,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
         // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
-        Box::pin(Self::start_parts(config, snapshot_every, host))
+        Box::pin(Self::start_parts(config, snapshot_every, host, Addresses::Logged))
+    }
+
+    /// Starts a node in the program `host`, which has all members.
+    pub(crate) fn start_among_all(
+        config: NodeConfig,
+        host: &str,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(Self::start_parts(config, SNAPSHOT_EVERY, Some(host.into()), Addresses::Configured))
     }
 
     async fn start_parts(
         mut config: NodeConfig,
         snapshot_every: u64,
         host: Option<Arc<str>>,
+        addresses: Addresses,
     ) -> anyhow::Result<Self> {
         config.validate()?;
         let client_port = service_kit::bind(config.client_addr)?;
@@ -102,13 +111,14 @@ impl Node {
         let key = Key::new(config.peer_secret.as_ref());
         let peers = Arc::new(Peers::new());
         let members = nodes(&config.members);
-        let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members);
+        let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
+            .with_addresses(addresses);
         let log = LogStore::new(Box::new(log));
         let consensus =
             Consensus::start(config.id, &config.members, log, machine, network.clone(), snapshot_every);
         // Only `peers` knows for how long no leader has sent anything.
         let contact = peers.clone();
-        let consensus = consensus.await?.with_silence(move || contact.silence());
+        let consensus = consensus.await?.with_addresses(addresses).with_silence(move || contact.silence());
         // From now on `peers` knows the disks that the log records.
         peers.read_log(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {

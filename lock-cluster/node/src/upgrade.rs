@@ -13,9 +13,11 @@ use std::path::Path;
 use crate::raft::log::format_2;
 use crate::raft::{Identity, snapshot};
 
+const CONVERTED: &str = "converted";
+
 /// Converts the directory of `member` if it needs that. Blocks on the disk.
 pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
-    let converted = dir.join("converted");
+    let converted = dir.join(CONVERTED);
     if Identity::needs_upgrade(dir, member)? {
         let identity = Identity::of_directory(dir, member)?;
         // First, because it locks the directory against a node that still runs.
@@ -36,6 +38,11 @@ pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
         }
     }
     remove_if_present(&converted)
+}
+
+/// Whether a conversion was interrupted. The log may then be in the folder `converted` only.
+pub(crate) fn is_unfinished(dir: &Path) -> bool {
+    dir.join(CONVERTED).exists()
 }
 
 fn remove_if_present(folder: &Path) -> io::Result<()> {

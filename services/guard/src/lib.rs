@@ -31,6 +31,7 @@
 mod args;
 mod client;
 mod cost;
+mod default_strategy;
 mod entry;
 mod error;
 pub mod fence;
@@ -41,6 +42,7 @@ mod strategy;
 
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 pub use client::Client;
+pub use default_strategy::ServerProbe;
 pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
 pub use guards::Guards;

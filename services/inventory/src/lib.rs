@@ -22,7 +22,7 @@ mod store;
 
 use std::time::Duration;
 
-use guard::Guards;
+use guard::{Guards, ServerProbe};
 use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
 use tokio_util::sync::CancellationToken;
 
@@ -59,7 +59,10 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         tasks: Tasks::default(),
     };
     let state = http::AppState { inventory: inventory.clone(), default_strategy: guard.strategy };
-    let http = HttpService::new("inventory", &service.instance);
+    let mut http = HttpService::new("inventory", &service.instance);
+    if let Some(probe) = guard.server_probe(&service.instance)? {
+        http = http.ready_if("strategy", probe, ServerProbe::run);
+    }
     guards.register(&http.metrics);
     let router = http
         .faults(inventory.faults.clone())

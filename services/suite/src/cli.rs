@@ -4,9 +4,11 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::builder::ArgPredicate;
+use clap::parser::ValueSource;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
 use last_ticket::lab::LabArgs;
-use last_ticket::{EmbeddedMember, Suite, SuiteConfig};
+use last_ticket::{Claim, EmbeddedMember, Suite, SuiteConfig};
 use lock_node::cli::EmbeddedNodeArgs;
 use service_kit::{TelemetryArgs, input};
 use tokio_util::sync::CancellationToken;
@@ -18,7 +20,8 @@ use crate::welcome::{self, Invitation, random_secret};
 ///
 /// Without a command it starts everything in one process: two instances each of inventory, billing and checkout, a
 /// cluster of three lock nodes, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
-/// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data.
+/// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data. If a default port of an
+/// inner part is taken, it chooses a free one and prints it.
 ///
 /// `last-ticket lab` lists the labs of the workshop, and `last-ticket exercise` its exercises. Each other command
 /// starts one instance of one service; `docker-compose.yml` shows how they fit together.
@@ -36,10 +39,29 @@ pub(crate) struct Args {
     /// Logs and traces.
     #[command(flatten)]
     pub(crate) telemetry: TelemetryArgs,
+
+    /// The flags that have their value from the command line or from a variable.
+    #[arg(skip)]
+    pub(crate) named: Vec<String>,
+}
+
+impl Args {
+    /// Reads the command line and the environment of this process.
+    pub(crate) fn read() -> Result<Self, clap::Error> {
+        let mut command = Self::command();
+        let matches = command.try_get_matches_from_mut(arguments())?;
+        let named = command.get_arguments().filter(|arg| {
+            matches
+                .value_source(arg.get_id().as_str())
+                .is_some_and(|source| source != ValueSource::DefaultValue)
+        });
+        let named = named.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
+        Ok(Self { named, ..Self::from_arg_matches(&matches)? })
+    }
 }
 
 /// Returns the arguments of this process. A link to the program that has the name of a service starts that service.
-pub(crate) fn arguments() -> Vec<OsString> {
+fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = std::env::args_os().collect();
     let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {
         Some(name @ ("inventory" | "billing" | "checkout" | "boxoffice")) => name.into(),
@@ -119,6 +141,7 @@ impl Service {
         let (member, start) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, node } = *args;
+                check_strategy(&config, &node)?;
                 let (service, cluster) = (&config.service, &mut config.guard.cluster);
                 let member = EmbeddedMember::start(node, service, inventory::MIGRATIONS, cluster, shutdown);
                 (member.await?, inventory::start(config, stop))
@@ -166,19 +189,37 @@ impl Service {
     }
 }
 
-/// Runs all services until `shutdown` is cancelled.
+/// Refuses a strategy that this instance of inventory cannot serve, before it or its lock node creates data.
+fn check_strategy(config: &inventory::Config, node: &EmbeddedNodeArgs) -> anyhow::Result<()> {
+    let mut guard = config.guard.clone();
+    if node.embed_lock_node.is_some() {
+        // The instance gets the URLs of the members later. The check only needs to know that there are some.
+        guard.cluster = service_kit::args::defaults();
+    }
+    guard.check(&config.service.database_url)
+}
+
+/// Runs all services until `shutdown` is cancelled. The ports of the `named` flags are binding.
 ///
 /// # Errors
 /// A part cannot start, or failed.
-pub(crate) async fn run_all(mut config: SuiteConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
-    let phones = config.phones.then(|| Invitation::for_phones(&mut config)).transpose()?;
+pub(crate) async fn run_all(
+    config: SuiteConfig,
+    named: &[String],
+    shutdown: CancellationToken,
+) -> anyhow::Result<()> {
+    let claim = Claim::take(config, |flag| !named.iter().any(|named| named == flag));
+    let Some(mut claim) = shutdown.run_until_cancelled(claim).await.transpose()? else { return Ok(()) };
+    let phones = claim.config.phones.then(|| Invitation::for_phones(&mut claim.config)).transpose()?;
+    let moved = welcome::moved_ports(&claim);
     // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
     let stop = shutdown.child_token();
     let suite = tokio::select! {
-        started = Suite::start(config, stop.clone()) => started?,
+        biased;
         () = shutdown.cancelled() => return Ok(()),
+        started = Suite::start_in(claim, stop.clone()) => started?,
     };
-    welcome::print(&suite.front_door(), phones);
+    welcome::print(&suite.front_door(), phones, &moved);
     stop.cancelled().await;
     announce!("stopping");
     suite.stop().await
@@ -186,7 +227,7 @@ pub(crate) async fn run_all(mut config: SuiteConfig, shutdown: CancellationToken
 
 #[cfg(test)]
 mod tests {
-    use clap::{CommandFactory as _, Parser as _};
+    use clap::Parser as _;
 
     use super::*;
 

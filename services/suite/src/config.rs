@@ -10,7 +10,7 @@ use service_kit::args::defaults;
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
-/// The ports of all parts, on 127.0.0.1.
+/// The ports of all parts, on 127.0.0.1. [`Claim`](crate::Claim) replaces defaults that are taken.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct Ports {
     /// Port of the front door
@@ -72,6 +72,19 @@ impl Ports {
             lock_clients: [next(), next(), next()],
             lock_peers: [next(), next(), next()],
         }
+    }
+
+    /// Returns each flag with its ports.
+    pub(crate) fn by_flag(&mut self) -> [(&'static str, &mut [u16]); 7] {
+        [
+            ("--port", std::slice::from_mut(&mut self.front_door)),
+            ("--checkout-ports", &mut self.checkout),
+            ("--inventory-ports", &mut self.inventory),
+            ("--billing-ports", &mut self.billing),
+            ("--gateway-port", std::slice::from_mut(&mut self.gateway)),
+            ("--lock-client-ports", &mut self.lock_clients),
+            ("--lock-peer-ports", &mut self.lock_peers),
+        ]
     }
 }
 

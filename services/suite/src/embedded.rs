@@ -37,7 +37,7 @@ impl EmbeddedMember {
         // The member must not upgrade its data if the service is going to refuse its database.
         Db::check(&service.database_url, migrations).await?;
         config.hosts = service.hosts.clone();
-        if cluster.lock_urls.is_empty() {
+        if cluster.lock_urls.iter().all(|url| url.trim().is_empty()) {
             cluster.lock_urls = config.members.iter().map(Member::client_url).collect();
         }
         if cluster.lock_token.is_none() {

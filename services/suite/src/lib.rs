@@ -9,28 +9,33 @@
 //! |---|---|
 //! | [`config`] | ports, folders and databases, and the settings of each part |
 //! | [`lab`] | the labs of the workshop |
+//! | `claim` | takes the data folder and the ports, and replaces default ports that are taken |
+//! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
 //! | `secret` | the secret of the lock nodes, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
+mod claim;
 pub mod config;
 mod embedded;
 pub mod lab;
+mod lock_folders;
 mod own_thread;
 pub mod ready;
 mod secret;
 
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use futures::future::{BoxFuture, join_all};
-use lock_node::{HostedNode, Node};
+use lock_node::{HostedNode, NodeConfig};
 use service_db::Db;
-use service_kit::{Running, Secret, Starting};
+use service_kit::{Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+pub use claim::Claim;
 pub use config::{Ports, SuiteConfig};
 pub use embedded::EmbeddedMember;
 
@@ -42,11 +47,11 @@ const READY_WITHIN: Duration = Duration::from_secs(30);
 /// A running shop.
 #[derive(Debug)]
 pub struct Suite {
-    front_door: String,
     shutdown: CancellationToken,
     nodes: Vec<HostedNode>,
     services: Vec<(&'static str, Running)>,
     threads: Vec<OwnThread>,
+    claim: Claim,
 }
 
 impl Suite {
@@ -59,25 +64,37 @@ impl Suite {
         config: SuiteConfig,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(async move { Self::start_in(Claim::take(config, |_| false).await?, shutdown).await })
+    }
+
+    /// Does the same as [`Suite::start`], with a data folder and ports that are claimed already.
+    ///
+    /// # Errors
+    /// Names the part that could not start. The parts that were running are stopped.
+    pub fn start_in(claim: Claim, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(async move {
-            let front_door = format!("http://127.0.0.1:{}", config.ports.front_door);
+            let config = claim.config.clone();
+            let secret = secret::peer_secret(&config.data_dir)?;
+            let nodes = [1, 2, 3].map(|id| config.lock_node(id, &secret));
+            check_stores(&config, &nodes).await?;
             let mut suite =
-                Self { front_door, shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new() };
-            match suite.start_parts(&config).await {
-                Ok(()) => Ok(suite),
-                Err(error) => {
-                    if let Err(later) = suite.stop().await {
-                        tracing::warn!(error = format!("{later:#}"), "cannot stop after a failed start");
-                    }
-                    Err(error)
-                }
+                Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), claim };
+            let Err(error) = suite.start_parts(&config, &nodes).await else { return Ok(suite) };
+            let (services, stopped_nodes) = suite.stop_parts().await;
+            // A node that has stopped by itself is the cause of whatever else has failed.
+            if let Err(cause) = stopped_nodes {
+                bail!("the lock cluster cannot start: {cause:#}.\n{}", lock_folders::advice(&nodes));
             }
+            if let Err(later) = services {
+                tracing::warn!(error = format!("{later:#}"), "cannot stop after a failed start");
+            }
+            Err(error)
         })
     }
 
     /// The base URL of the front door.
     pub fn front_door(&self) -> String {
-        self.front_door.clone()
+        format!("http://127.0.0.1:{}", self.claim.config.ports.front_door)
     }
 
     /// Stops all parts within 5 s. Requests in progress may finish. The lock nodes stop last, because the services
@@ -86,6 +103,12 @@ impl Suite {
     /// # Errors
     /// Names a part that failed.
     pub async fn stop(self) -> anyhow::Result<()> {
+        let (services, nodes) = self.stop_parts().await;
+        nodes.and(services)
+    }
+
+    /// Returns how the services have ended, and how the lock nodes have.
+    async fn stop_parts(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
         let services = self.services.into_iter();
         let stopped = join_all(services.map(async |(name, service)| {
@@ -93,17 +116,13 @@ impl Suite {
         }))
         .await;
         let nodes = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
-        nodes.into_iter().chain(stopped).collect()
+        (stopped.into_iter().collect(), nodes.into_iter().collect())
     }
 
-    async fn start_parts(&mut self, config: &SuiteConfig) -> anyhow::Result<()> {
-        std::fs::create_dir_all(&config.data_dir)
-            .with_context(|| format!("cannot create the data folder {}", config.data_dir.display()))?;
-        let secret = secret::peer_secret(&config.data_dir)?;
-        check_stores(config, &secret).await?;
+    async fn start_parts(&mut self, config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
-        let nodes = (1..=3)
-            .map(|id| HostedNode::start_in("last-ticket", config.lock_node(id, &secret), &self.shutdown));
+        let nodes =
+            nodes.iter().map(|node| HostedNode::start_among_all("last-ticket", node.clone(), &self.shutdown));
         let mut started = Ok(());
         for (id, node) in (1..).zip(join_all(nodes).await) {
             match node.with_context(|| format!("cannot start lock node {id}")) {
@@ -131,7 +150,9 @@ impl Suite {
             let started = thread.spawn(start).await?.with_context(|| format!("cannot start {name}"));
             self.services.push((name, started?));
         }
-        ready::wait(&self.front_door, READY_WITHIN).await
+        let front_door = self.front_door();
+        let ready = self.shutdown.run_until_cancelled(ready::wait(&front_door, READY_WITHIN));
+        ready.await.context("the shop was stopped before it was ready")?
     }
 
     /// Starts a thread with its own runtime.
@@ -144,10 +165,8 @@ impl Suite {
 }
 
 /// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
-async fn check_stores(config: &SuiteConfig, secret: &Secret) -> anyhow::Result<()> {
-    for id in 1..=3 {
-        Node::check(&config.lock_node(id, secret))?;
-    }
+async fn check_stores(config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+    lock_folders::check(nodes)?;
     for (service, migrations) in [
         (config.gateway().service, card_gateway::MIGRATIONS),
         (config.inventory(0).service, inventory::MIGRATIONS),

@@ -6,7 +6,7 @@ mod welcome;
 use std::process::ExitCode;
 use std::thread;
 
-use clap::{CommandFactory as _, Parser as _};
+use clap::CommandFactory as _;
 use cli::Command;
 use kit_output::{Output, errln};
 use last_ticket::lab;
@@ -18,7 +18,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let output = Output::start("last-ticket");
-    let args = match cli::Args::try_parse_from(cli::arguments()) {
+    let args = match cli::Args::read() {
         Ok(args) => args,
         Err(error) => return output.finish(kit_output::usage(&error, 2), 1),
     };
@@ -59,7 +59,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Completions { shell }) => {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
-        None => cli::run_all(args.suite, shutdown::on_signal()?).await?,
+        None => cli::run_all(args.suite, &args.named, shutdown::on_signal()?).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -12,6 +12,10 @@ use lock_node::Secret;
 pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
     let path = data_dir.join("peer-secret");
     let context = || format!("cannot read or create the lock nodes' secret in {}", path.display());
+    // A first start that was killed may have left the file empty. No data depends on the secret.
+    if path.metadata().is_ok_and(|file| file.len() == 0) {
+        std::fs::remove_file(&path).with_context(context)?;
+    }
     match std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
         Ok(mut file) => {
             // Two random UUIDs have 244 random bits.

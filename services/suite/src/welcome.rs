@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use kit_output::announce;
-use last_ticket::{SuiteConfig, ready};
+use last_ticket::{Claim, SuiteConfig, ready};
 use service_kit::Secret;
 
 /// How often a front door that waits for its services says what is missing.
@@ -62,7 +62,7 @@ impl Invitation {
 }
 
 /// Prints that the whole shop is ready, and what to try first.
-pub(crate) fn print(door: &str, phones: Option<Invitation>) {
+pub(crate) fn print(door: &str, phones: Option<Invitation>, moved_ports: &str) {
     // Cargo sets this variable for a program that it runs.
     let loadtest =
         if std::env::var_os("CARGO").is_some() { "cargo run --bin loadtest --" } else { "loadtest" };
@@ -78,7 +78,20 @@ pub(crate) fn print(door: &str, phones: Option<Invitation>) {
   compare strategies  {loadtest} compare --target {door}"
         ),
     }
-    announce!("  API                 {door}/docs\n  stop                Ctrl-C\n");
+    announce!("{moved_ports}  API                 {door}/docs\n  stop                Ctrl-C\n");
+}
+
+/// Returns the lines that name the ports which replace the defaults. There are none if no port has moved.
+pub(crate) fn moved_ports(claim: &Claim) -> String {
+    let mut lines = String::new();
+    for (at, flag) in claim.moved().iter().enumerate() {
+        lines += &format!("  {:<20}{flag}\n", if at == 0 { "ports (not default)" } else { "" });
+    }
+    if claim.moved().iter().any(|flag| flag.starts_with("--lock-client-ports")) {
+        let urls = claim.config.ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
+        lines += &format!("  for lockctl         export LOCK_URLS={}\n", urls.join(","));
+    }
+    lines
 }
 
 pub(crate) fn random_secret() -> Secret {

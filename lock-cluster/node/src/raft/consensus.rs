@@ -21,7 +21,7 @@ use super::log::LogStore;
 use super::settings::{ELECTION_MS_MAX, settings};
 use super::state_machine::StateMachine;
 use super::types::{Batch, Cfg, PeerNode, Position};
-use crate::config::Member;
+use crate::config::{Addresses, Member};
 use crate::runtime::ServiceRt;
 
 /// How long a read waits for a majority to confirm that this node still leads.
@@ -46,6 +46,7 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) removed: Arc<Mutex<Option<Position>>>,
     /// The members from this node's configuration.
     pub(super) configured: Arc<BTreeMap<u64, PeerNode>>,
+    addresses: Addresses,
     /// For how long no leader has sent anything.
     silence: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
@@ -59,6 +60,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             changing: self.changing.clone(),
             removed: self.removed.clone(),
             configured: self.configured.clone(),
+            addresses: self.addresses,
             silence: self.silence.clone(),
         }
     }
@@ -89,6 +91,7 @@ impl<R: ServiceRt> Consensus<R> {
             changing: Arc::default(),
             removed: Arc::default(),
             configured: Arc::new(nodes(members)),
+            addresses: Addresses::Logged,
             silence: Arc::new(|| Duration::ZERO),
         })
     }
@@ -98,6 +101,11 @@ impl<R: ServiceRt> Consensus<R> {
     pub(crate) fn with_silence(mut self, silence: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         self.silence = Arc::new(silence);
         self
+    }
+
+    /// Sets which addresses of the members clients get.
+    pub(crate) fn with_addresses(self, addresses: Addresses) -> Self {
+        Self { addresses, ..self }
     }
 
     /// Whether this is the member that founds the cluster (the lowest id), and its log is empty.
@@ -231,11 +239,15 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// The addresses of a member, from the log. Only this node's own come from its configuration: it may have been started
-    /// with port 0.
+    /// The addresses of a member, usually from the log. This node's own come from its configuration: it may have been
+    /// started with port 0.
     pub(super) fn address<'a>(&'a self, id: u64, logged: Option<&'a PeerNode>) -> Option<&'a PeerNode> {
         let configured = self.configured.get(&id);
-        if id == self.id { configured.or(logged) } else { logged.or(configured) }
+        if id == self.id || self.addresses == Addresses::Configured {
+            configured.or(logged)
+        } else {
+            logged.or(configured)
+        }
     }
 }
 

@@ -87,8 +87,7 @@ impl Identity {
         match fs::read_to_string(dir.join(FILE)) {
             Ok(text) => {
                 let (disk, log_begun, cluster) = parse(&text, member)?;
-                let has_log = fs::read_dir(dir.join(LOG)).is_ok_and(|mut files| files.next().is_some());
-                if log_begun && !has_log {
+                if log_begun && !Self::has_log(dir) {
                     return Err(wrong(
                         "its log is gone, and with it what this member voted and acknowledged. Remove the member, and \
                          add it under a new id with an empty directory",
@@ -121,6 +120,19 @@ impl Identity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns whether the log has begun, and the cluster; `None` if there is no identity. Changes nothing.
+    pub(crate) fn peek(dir: &Path, member: u64) -> io::Result<Option<(bool, Option<ClusterId>)>> {
+        match fs::read_to_string(dir.join(FILE)) {
+            Ok(text) => parse(&text, member).map(|(_, log_begun, cluster)| Some((log_begun, cluster))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) fn has_log(dir: &Path) -> bool {
+        fs::read_dir(dir.join(LOG)).is_ok_and(|mut files| files.next().is_some())
     }
 
     /// Notes that the directory has today's format.

@@ -33,6 +33,8 @@
 //! | [`labs`] | the labs of the workshop |
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
 //! | [`releases`] | the data, routes and flags of earlier releases |
+//! | [`outputs`] | the four programs with outputs that are closed, stalled or on a full disk |
+//! | [`starts`] | strategies without a server, damaged data folders, and several shops on one machine |
 //! | [`lifecycle`] | starts, restarts, stops, and starts that fail |
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
@@ -55,6 +57,7 @@ mod mixed;
 mod money;
 mod neighbours;
 mod outages;
+mod outputs;
 mod oversell;
 mod paused_holder;
 mod postgres;
@@ -66,6 +69,7 @@ mod resale;
 mod retry_storm;
 mod scene;
 mod secured;
+mod starts;
 mod support;
 mod three_locks;
 mod traces;

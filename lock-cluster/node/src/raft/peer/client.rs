@@ -30,6 +30,7 @@ use super::messages::{Answer, C, CHUNK_BYTES, Call, PeerStatus, SnapshotAnswer, 
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE};
 use super::peers::Peers;
 use super::pump::{AppendResult, Pump};
+use crate::config::Addresses;
 use crate::faults::NodeFaults;
 
 /// Makes the links to the other members.
@@ -41,6 +42,7 @@ pub(crate) struct PeerNetwork {
     faults: NodeFaults,
     /// The members from this node's configuration.
     configured: Arc<BTreeMap<u64, PeerNode>>,
+    addresses: Addresses,
 }
 
 impl PeerNetwork {
@@ -51,11 +53,22 @@ impl PeerNetwork {
         faults: NodeFaults,
         configured: BTreeMap<u64, PeerNode>,
     ) -> Self {
-        Self { key, identity, peers, faults, configured: Arc::new(configured) }
+        Self { key, identity, peers, faults, configured: Arc::new(configured), addresses: Addresses::Logged }
+    }
+
+    /// Sets at which addresses the members are called.
+    pub(crate) fn with_addresses(self, addresses: Addresses) -> Self {
+        Self { addresses, ..self }
     }
 
     pub(super) fn link(&self, target: u64, node: &PeerNode) -> PeerLink {
-        PeerLink { network: self.clone(), target, node: node.clone(), idle: None, connecting: None }
+        let mut node = node.clone();
+        if self.addresses == Addresses::Configured
+            && let Some(configured) = self.configured.get(&target)
+        {
+            node.peer_addr.clone_from(&configured.peer_addr);
+        }
+        PeerLink { network: self.clone(), target, node, idle: None, connecting: None }
     }
 }
 

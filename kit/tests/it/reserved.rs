@@ -1,0 +1,28 @@
+//! A port that is reserved before its server starts.
+
+use std::net::{SocketAddr, TcpListener};
+
+use axum::Router;
+use axum::http::Method;
+use service_kit::{Hosts, NoResponse, Outgoing, ReservedPort, bind, http_client, serve};
+use tokio_util::sync::CancellationToken;
+
+use crate::support::WITHIN;
+
+#[tokio::test]
+async fn a_request_to_a_reserved_port_never_reaches_another_program() {
+    let addr = SocketAddr::from(([127, 0, 0, 1], testkit::free_ports(1)[0]));
+    let (url, request) = (format!("http://{addr}"), Outgoing::new(Method::GET, "/"));
+    let _reserved = ReservedPort::new(addr).unwrap();
+    TcpListener::bind(addr).expect_err("it is reserved");
+
+    let shutdown = CancellationToken::new();
+    let running = serve(bind(addr).unwrap(), Router::new(), Hosts::default(), shutdown.clone());
+    assert_eq!(request.send(&http_client(), &url, WITHIN).await.unwrap().status(), 404);
+    shutdown.cancel();
+    running.join().await.unwrap();
+
+    let _other_program = TcpListener::bind(addr).unwrap();
+    let sent = request.send(&http_client(), &url, WITHIN).await;
+    assert!(matches!(sent, Err(NoResponse::NotSent(_))), "{sent:?}");
+}

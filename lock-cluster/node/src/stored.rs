@@ -1,0 +1,39 @@
+//! [`Stored`]: what a data directory contains. A program that hosts all members can compare theirs before it starts one.
+
+use anyhow::Context as _;
+
+use crate::raft::{ClusterId, Identity};
+use crate::{NodeConfig, upgrade};
+
+/// What a member's data directory contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stored {
+    /// The directory is missing or empty.
+    Nothing,
+    /// The member has run, and has not joined a cluster.
+    NoCluster,
+    /// The data of a member of this cluster.
+    Member(ClusterId),
+    /// The log or the identity is lost. The member cannot start.
+    Incomplete,
+}
+
+impl Stored {
+    /// Reads the data directory of a member. Changes nothing.
+    ///
+    /// # Errors
+    /// It cannot be read, is another member's, or has an unknown format.
+    pub fn read(config: &NodeConfig) -> anyhow::Result<Self> {
+        let dir = &config.data_dir;
+        let context = || format!("opening the data directory {}", dir.display());
+        let Some((log_begun, cluster)) = Identity::peek(dir, config.id).with_context(context)? else {
+            let has_parts = dir.join("log").exists() || dir.join("snapshots").exists();
+            return Ok(if has_parts { Self::Incomplete } else { Self::Nothing });
+        };
+        if log_begun && !Identity::has_log(dir) && !upgrade::is_unfinished(dir) {
+            return Ok(Self::Incomplete);
+        }
+        Ok(cluster.map_or(Self::NoCluster, Self::Member))
+    }
+}

@@ -1,0 +1,147 @@
+//! [`Claim`]: the data folder and the ports of one shop, taken before any of its parts starts.
+//!
+//! Several shops may start on one machine at the same moment. Each listens on all its ports first, so it never has the
+//! address of another shop's part in its settings. The ports of one flag stay together. If they may move, the shop tries
+//! the defaults, then the ports to which they have moved before, then free ones.
+
+use std::fs::{self, File, TryLockError};
+use std::io::ErrorKind;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, bail};
+use service_kit::{ReservedPort, free_ports};
+
+use crate::SuiteConfig;
+
+/// The file whose lock says that a shop uses this folder. The system releases the lock when the process ends.
+const LOCK_FILE: &str = "shop.lock";
+/// The ports that have moved, as flags. It is only a preference, so it may be lost or damaged.
+const PORTS_FILE: &str = "ports";
+/// How often free ports are chosen. Another program may take one before the shop listens on it.
+const TRIES: usize = 10;
+
+/// The settings of a shop that owns its data folder and its ports.
+#[derive(Debug)]
+pub struct Claim {
+    /// The settings, with the ports that the shop has got.
+    pub config: SuiteConfig,
+    moved: Vec<String>,
+    // The ports are released first: the next shop in this folder needs them.
+    _ports: Vec<ReservedPort>,
+    _folder: FolderLock,
+}
+
+impl Claim {
+    /// Checks the strategy, locks the data folder, and listens on all ports. `may_move` says of a flag, such as
+    /// `--gateway-port`, whether other ports may replace those in `config`. The front door's port never moves.
+    ///
+    /// # Errors
+    /// The shop cannot serve its strategy, another shop uses the folder, or a port that may not move is taken.
+    pub async fn take(mut config: SuiteConfig, may_move: impl Fn(&str) -> bool) -> anyhow::Result<Self> {
+        crate::ready::check_strategy(&config).await?;
+        let folder = FolderLock::take(&config.data_dir)?;
+        let ports_file = config.data_dir.join(PORTS_FILE);
+        let earlier = fs::read_to_string(&ports_file).unwrap_or_default();
+
+        let front_door_ip = config.boxoffice().listen.ip();
+        let mut flags = config.ports.by_flag();
+        let may_move = |flag: &str| flag != "--port" && may_move(flag);
+        // Named ports first, because one of them may be the default of another flag.
+        flags.sort_by_key(|(flag, _)| may_move(flag));
+        let (mut reserved, mut moved) = (Vec::new(), Vec::new());
+        for (flag, ports) in flags {
+            if !may_move(flag) {
+                let ip = if flag == "--port" { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };
+                for port in ports {
+                    let named = reserve_named(flag, (ip, *port).into(), &reserved)?;
+                    *port = named.port();
+                    reserved.push(named);
+                }
+            } else if let Some(defaults) = reserve_all(ports) {
+                reserved.extend(defaults);
+            } else {
+                let others = reserve_others(ports_in(&earlier, flag), ports.len())
+                    .with_context(|| format!("cannot find free ports: name some with {flag}"))?;
+                ports.iter_mut().zip(&others).for_each(|(port, other)| *port = other.port());
+                moved.push(format!(
+                    "{flag} {}",
+                    ports.iter().map(u16::to_string).collect::<Vec<_>>().join(",")
+                ));
+                reserved.extend(others);
+            }
+        }
+        if !moved.is_empty() {
+            fs::write(&ports_file, moved.join("\n") + "\n")
+                .with_context(|| format!("cannot write {}", ports_file.display()))?;
+        }
+        Ok(Self { config, moved, _ports: reserved, _folder: folder })
+    }
+
+    /// Returns each flag whose ports have moved, with its value: `--billing-ports 10001,10002`.
+    pub fn moved(&self) -> &[String] {
+        &self.moved
+    }
+}
+
+#[derive(Debug)]
+struct FolderLock(File);
+
+impl FolderLock {
+    fn take(dir: &Path) -> anyhow::Result<Self> {
+        let shown = dir.display();
+        fs::create_dir_all(dir).with_context(|| format!("cannot create the data folder {shown}"))?;
+        let file = File::create(dir.join(LOCK_FILE))
+            .with_context(|| format!("cannot write to the data folder {shown}"))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Self(file)),
+            Err(TryLockError::WouldBlock) => {
+                bail!(
+                    "another shop uses the data folder {shown}. Stop it, or choose another folder with --data-dir"
+                )
+            }
+            Err(TryLockError::Error(error)) => {
+                Err(error).context(format!("cannot lock the data folder {shown}"))
+            }
+        }
+    }
+}
+
+impl Drop for FolderLock {
+    fn drop(&mut self) {
+        // Closing is not enough while a child process that is starting has a copy of the descriptor.
+        let _ = self.0.unlock();
+    }
+}
+
+fn reserve_named(
+    flag: &str,
+    addr: std::net::SocketAddr,
+    own: &[ReservedPort],
+) -> anyhow::Result<ReservedPort> {
+    if own.iter().any(|own| own.port() == addr.port()) {
+        bail!("port {} is named twice: choose another one with {flag}", addr.port());
+    }
+    ReservedPort::new(addr).map_err(|error| match error.kind() {
+        ErrorKind::AddrInUse => {
+            anyhow!("cannot listen on {addr}: another program uses this port. Stop it, or choose another port with {flag}")
+        }
+        _ => anyhow!("cannot listen on {addr} ({flag}): {error}"),
+    })
+}
+
+/// Reserves all of these ports, or none.
+fn reserve_all(ports: &[u16]) -> Option<Vec<ReservedPort>> {
+    ports.iter().map(|&port| ReservedPort::new((Ipv4Addr::LOCALHOST, port).into()).ok()).collect()
+}
+
+fn reserve_others(earlier: Option<Vec<u16>>, count: usize) -> Option<Vec<ReservedPort>> {
+    let free = (0..TRIES).map_while(|_| free_ports(count).ok());
+    earlier.filter(|ports| ports.len() == count).into_iter().chain(free).find_map(|ports| reserve_all(&ports))
+}
+
+/// Returns the ports of a flag in the text of [`PORTS_FILE`].
+fn ports_in(text: &str, flag: &str) -> Option<Vec<u16>> {
+    let ports = text.lines().find_map(|line| line.strip_prefix(flag)?.strip_prefix(' '))?;
+    ports.split(',').map(|port| port.parse().ok()).collect()
+}

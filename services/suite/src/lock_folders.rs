@@ -1,0 +1,55 @@
+//! Notices that the folders of the three lock nodes do not belong together, and says how to repair that.
+//!
+//! A node without its disk must not rejoin (decision 0016), and a new cluster needs three empty folders (decision 0021). The
+//! shop does not delete the remaining folders itself: that ends the locks of other clients and lowers their fencing tokens,
+//! and the missing folder may only have been moved.
+
+use std::path::Path;
+
+use anyhow::bail;
+use lock_node::{NodeConfig, Stored};
+
+/// Checks that the nodes can continue their cluster, or found one. Changes nothing.
+pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
+    let stored = nodes.iter().map(Stored::read).collect::<anyhow::Result<Vec<_>>>()?;
+    let first_member = stored.iter().find(|stored| matches!(stored, Stored::Member(_)));
+    let mut problems = Vec::new();
+    for (node, stored) in nodes.iter().zip(&stored) {
+        let problem = match stored {
+            Stored::Nothing if first_member.is_some() => "is missing or empty",
+            Stored::Incomplete => "has lost some of its files",
+            Stored::Member(_) if Some(stored) != first_member => "is from another shop",
+            // A first start that was killed leaves nodes without a cluster. Only the log knows whether their disks are its own.
+            _ => continue,
+        };
+        problems.push(format!("{} {problem}", node.data_dir.display()));
+    }
+    if !problems.is_empty() {
+        bail!("the lock cluster cannot start: {}.\n{}", problems.join(", and "), advice(nodes));
+    }
+    Ok(())
+}
+
+/// Says how to get a working cluster, with a command to copy.
+pub(crate) fn advice(nodes: &[NodeConfig]) -> String {
+    let folders: Vec<_> = nodes.iter().map(|node| for_shell(&node.data_dir)).collect();
+    format!(
+        "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start again:\n\n    \
+         rm -rf -- {}\n\n\
+         Events, tickets and payments are kept. Other programs that use this lock cluster lose their locks, and get lower \
+         fencing tokens than before.",
+        folders.join(" ")
+    )
+}
+
+/// Quotes the absolute path, so that the command deletes the same folder wherever it is run.
+fn for_shell(folder: &Path) -> String {
+    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    let mut word = String::new();
+    for chunk in folder.as_os_str().as_encoded_bytes().utf8_chunks() {
+        word += &quote(chunk.valid());
+        word.extend(chunk.invalid().iter().map(|byte| format!(r#""$(printf '\{byte:o}')""#)));
+    }
+    word
+}

@@ -1,0 +1,154 @@
+//! Outputs that are closed, stalled or on a full disk. `loadtest` has further tests of its own.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use testkit::{binary, closed_pipe, end_of, eventually, full_disk, full_pipe, wait_ready};
+use tokio::io::AsyncReadExt as _;
+use tokio::process::{Child, Command};
+
+use crate::support::door::{assert_kept, send, try_send};
+use crate::support::program::{self, READY_WITHIN};
+use crate::support::{Door, free_ports};
+
+const PROGRAMS: [&str; 4] = ["last-ticket", "loadtest", "lockctl", "lock-node"];
+
+/// Starts a program, which is the first of the words.
+fn start(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
+    let mut words = words.split(' ');
+    spawn(Command::new(binary(words.next().unwrap())).args(words), stdout, stderr)
+}
+
+fn spawn(command: &mut Command, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
+    command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).kill_on_drop(true).spawn().unwrap()
+}
+
+fn cart(buyer: &str, card: &str) -> Value {
+    json!({ "buyer": buyer, "items": [{ "event_id": "gala", "quantity": 1 }], "card": card })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_lines_are_counted() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
+    let mut shop = spawn(command.env("RUST_LOG", "info"), Stdio::piped(), closed_pipe());
+    // Like `tee`, which the same Ctrl-C ends.
+    shop.stdout.take().unwrap().read_exact(&mut [0; 5]).await.unwrap();
+
+    let metrics = door.request(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
+    let dropped = metrics.lines().find(|line| line.starts_with("log_lines_dropped_total"));
+    let dropped: Option<u64> = dropped.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+
+    let event = door.event("gala", 10).await;
+    let buyer = tokio::spawn(try_send(door.purchase("k", &cart("ana", "card_slow"))));
+    eventually(READY_WITHIN, "the purchase to begin", async || {
+        door.checkout_book(&event).await.purchases.pop()
+    })
+    .await;
+    assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
+    let answer = buyer.await.unwrap().expect("an answer");
+    assert!(matches!(answer.status, 201 | 202), "{answer:?}");
+    assert!(dropped > Some(0), "{metrics}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (door, mut command) = (Door::at(&ports), program::command(dir.path(), &ports));
+    let ((_out, stdout), (_log, stderr)) = (full_pipe().await, full_pipe().await);
+    let shop = spawn(command.env("RUST_LOG", "info"), stdout, stderr);
+    wait_ready(READY_WITHIN, &format!("http://127.0.0.1:{}", ports.front_door)).await;
+    let event = door.event("gala", 10).await;
+    for buyer in 0..10 {
+        send(door.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
+    }
+    assert_kept(&door.at_rest(&event, READY_WITHIN).await);
+    assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
+}
+
+#[tokio::test]
+async fn a_single_server_needs_no_output() {
+    let (_reader, stalled) = full_pipe().await;
+    for output in [stalled, closed_pipe().into()] {
+        let (dir, ports) = (tempfile::tempdir().unwrap(), testkit::free_ports(3));
+        let [client, peer, gateway] = [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports[at]));
+        let servers = [
+            ("lock-node", format!("--id 1 --bootstrap --member 1={peer},{client}"), client),
+            ("last-ticket", format!("gateway --listen {gateway}"), gateway),
+        ];
+        futures::future::join_all(servers.map(async |(program, words, addr)| {
+            let mut command = Command::new(binary(program));
+            command.args(words.split(' ')).current_dir(&dir);
+            let server = spawn(&mut command, output.try_clone().unwrap(), output.try_clone().unwrap());
+            wait_ready(READY_WITHIN, &format!("http://{addr}")).await;
+            assert_eq!(end_of(server, Some("TERM")).await.status.code(), Some(0), "{program}");
+        }))
+        .await;
+    }
+}
+
+/// Commands whose result is their output.
+fn printing_commands() -> impl Iterator<Item = String> {
+    let of_each =
+        PROGRAMS.into_iter().flat_map(|name| [format!("{name} completions bash"), format!("{name} --help")]);
+    let others =
+        ["last-ticket lab", "last-ticket lab 1 --why", "last-ticket exercise 1", "loadtest sale --list"];
+    of_each.chain(others.map(str::to_owned))
+}
+
+#[tokio::test]
+async fn a_result_into_a_closed_pipe_ends_quietly() {
+    for words in printing_commands() {
+        let ended = end_of(start(&words, closed_pipe(), Stdio::piped()), None).await;
+        assert_eq!((ended.status.code(), &*String::from_utf8_lossy(&ended.stderr)), (Some(0), ""), "{words}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+async fn a_result_on_a_full_disk_fails_its_command() {
+    for words in printing_commands() {
+        let ended = end_of(start(&words, full_disk(), Stdio::piped()), None).await;
+        assert!(matches!(ended.status.code(), Some(1 | 3)), "{words}: {ended:?}");
+        assert!(String::from_utf8_lossy(&ended.stderr).contains("No space left"), "{words}: {ended:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_error_keeps_its_exit_status_without_a_standard_error() {
+    let (_reader, stalled) = full_pipe().await;
+    let mut runs = Vec::new();
+    for (words, status) in [
+        ("last-ticket --no-such-flag", 2),
+        ("last-ticket lab 99", 3),
+        ("last-ticket exercise 99", 3),
+        ("loadtest compare --out /dev/null/report", 3),
+        ("lockctl watch", 2),
+        ("lock-node --id 1 --member 2=127.0.0.1:0,127.0.0.1:0", 1),
+    ] {
+        for stderr in [closed_pipe().into(), stalled.try_clone().unwrap()] {
+            runs.push((start(words, Stdio::null(), stderr), words, status));
+        }
+    }
+    for (run, words, status) in runs {
+        assert_eq!(end_of(run, None).await.status.code(), Some(status), "{words}");
+    }
+}
+
+#[tokio::test]
+async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
+    let (_reader, stdout) = full_pipe().await;
+    let mut judge = start("last-ticket exercise 1 --lang en -- echo hello", stdout, Stdio::piped());
+    // The output of the learner's program follows the verdict.
+    let mut log = judge.stderr.take().unwrap();
+    let has_judged = async {
+        let mut text = Vec::new();
+        while !String::from_utf8_lossy(&text).contains("hello") {
+            assert_ne!(log.read_buf(&mut text).await.unwrap(), 0);
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), has_judged).await.expect("the judge continues");
+    assert_eq!(end_of(judge, Some("TERM")).await.status.code(), Some(1));
+}

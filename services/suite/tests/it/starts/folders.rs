@@ -1,0 +1,112 @@
+//! Data folders that are damaged, unfinished or in use.
+
+use std::fs;
+use std::path::Path;
+
+use last_ticket::Ports;
+use lock_node::{Node, NodeConfig};
+use ticketing_types::EventId;
+use tokio::process::Command;
+
+use super::{buy, refusal};
+use crate::support::door::assert_kept;
+use crate::support::program::{self, READY_WITHIN};
+use crate::support::{Door, free_ports};
+
+async fn shell(script: &str, dir: &Path) {
+    let status = Command::new("sh").args(["-ec", script]).current_dir(dir).status().await.unwrap();
+    assert!(status.success(), "{script}");
+}
+
+/// Starts a shop, sells one ticket of a new event, and kills the shop.
+async fn sell_one(dir: &Path, ports: &Ports) {
+    let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
+    door.event("gala", 10).await;
+    buy(&door, "ana").await;
+    shop.kill().await;
+}
+
+/// Gives a node the folder that it has after a start without the other nodes.
+async fn start_alone(id: u64, dir: &Path) {
+    let member = format!("{id}=127.0.0.1:0,127.0.0.1:0").parse().unwrap();
+    let config = NodeConfig::member(id, &[member], dir.join(format!("lock-node-{id}"))).unwrap();
+    Node::start(NodeConfig { bootstrap: false, ..config }).await.unwrap().shutdown().await;
+}
+
+/// Runs the command that the error offers, and checks that the shop then sells and has kept its ticket.
+async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
+    let command = error.lines().find(|line| line.trim().starts_with("rm ")).expect(error);
+    shell(command, dir.parent().unwrap()).await;
+    let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
+    buy(&door, "ben").await;
+    let audit = door.at_rest(&EventId::parse("gala").unwrap(), READY_WITHIN).await;
+    assert_kept(&audit);
+    assert_eq!((audit.sold, audit.charged), (2, 2));
+    shop.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_lock_folder_is_named_and_the_advice_works() {
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = temp.path().join("ana's shop");
+    sell_one(&dir, &ports).await;
+    shell("mkdir ../copy; cp -R lock-node-* ../copy", &dir).await;
+    let mut error = String::new();
+    for (damage, problem) in [
+        ("rm -r lock-node-2 lock-node-3", "lock-node-3 is missing"),
+        ("rm -r lock-node-1 lock-node-2", "lock-node-2 is missing"),
+        ("rm -r lock-node-3/*", "lock-node-3 is missing or empty"),
+        ("rm -r lock-node-2/log", "lock-node-2 has lost"),
+        ("rm lock-node-2/identity", "lock-node-2 has lost"),
+        (
+            "sed 's/^cluster ......../cluster 00000000/' ../copy/lock-node-3/identity >lock-node-3/identity",
+            "lock-node-3 is from another shop",
+        ),
+        ("rm -r lock-node-1", "lock-node-1 is missing"),
+    ] {
+        shell(&format!("rm -rf lock-node-*; cp -R ../copy/* .; {damage}"), &dir).await;
+        error = refusal(&mut program::command(&dir, &ports)).await;
+        assert!(error.contains(problem), "{damage}: {error}");
+    }
+    assert!(!dir.join("lock-node-1").exists(), "the folder can be put back");
+    follow_advice(&error, &dir, &ports).await;
+}
+
+/// The start of a release has created such folders in place of the deleted ones.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lock_folder_that_was_replaced_by_a_new_one_is_refused_and_the_advice_works() {
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = temp.path().join("shop");
+    sell_one(&dir, &ports).await;
+    let mut error = String::new();
+    for id in [3, 1] {
+        fs::remove_dir_all(dir.join(format!("lock-node-{id}"))).unwrap();
+        start_alone(id, &dir).await;
+        error = refusal(&mut program::command(&dir, &ports)).await;
+    }
+    follow_advice(&error, &dir, &ports).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_start_that_was_killed_is_finished_by_the_next() {
+    let dir = tempfile::tempdir().unwrap();
+    start_alone(1, dir.path()).await;
+    shell("touch peer-secret; mkdir lock-node-2; touch lock-node-2/identity.new", dir.path()).await;
+    sell_one(dir.path(), &free_ports()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_shop_in_the_same_folder_is_refused_and_the_first_continues() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (door, mut first) = (Door::at(&ports), program::start(dir.path(), &ports).await);
+    for ports in [free_ports(), ports] {
+        let error = refusal(&mut program::command(dir.path(), &ports)).await;
+        assert!(
+            error.contains("another shop uses the data folder") && error.contains("--data-dir"),
+            "{error}"
+        );
+    }
+    door.event("gala", 1).await;
+    buy(&door, "ana").await;
+    first.kill().await;
+}

@@ -1,0 +1,164 @@
+//! Several shops on one machine. One test has all cases with default ports, because the machine has these only once.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Stdio;
+
+use futures::future::join_all;
+use last_ticket::Ports;
+use reqwest::Method;
+use service_kit::args::defaults;
+use ticketing_types::EventId;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+use super::{buy, refusal};
+use crate::support::door::{assert_kept, send};
+use crate::support::program::{self, READY_WITHIN};
+use crate::support::{Door, free_ports};
+
+/// A shop that has only its front door's port from a flag.
+struct Shop {
+    process: Child,
+    /// With the ports that the shop has printed.
+    door: Door,
+}
+
+impl Shop {
+    async fn start(dir: &Path) -> Self {
+        let mut ports = Ports { front_door: testkit::free_ports(1)[0], ..defaults() };
+        let mut process = command(dir, ports.front_door).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        loop {
+            let line = lines.next_line().await.unwrap().expect("the shop starts");
+            let (flag, list) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["stop", "Ctrl-C"] => return Self { process, door: Door::at(&ports) },
+                [.., flag, list] => (flag, list),
+                _ => continue,
+            };
+            let moved: &mut [u16] = match flag {
+                "--checkout-ports" => &mut ports.checkout,
+                "--inventory-ports" => &mut ports.inventory,
+                "--billing-ports" => &mut ports.billing,
+                "--gateway-port" => std::slice::from_mut(&mut ports.gateway),
+                "--lock-client-ports" => &mut ports.lock_clients,
+                "--lock-peer-ports" => &mut ports.lock_peers,
+                _ => continue,
+            };
+            moved.copy_from_slice(&list.split(',').map(|port| port.parse().unwrap()).collect::<Vec<_>>());
+        }
+    }
+
+    /// Sells the ticket with this number, and stops. Returns the inner ports and the id of the lock cluster.
+    async fn sell(self, ticket: u64) -> (Vec<u16>, String) {
+        let door = &self.door;
+        if ticket == 1 {
+            door.event("gala", 10).await;
+        }
+        buy(door, &format!("buyer-{ticket}")).await;
+        let audit = door.at_rest(&EventId::parse("gala").unwrap(), READY_WITHIN).await;
+        assert_kept(&audit);
+        assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
+        let cluster = cluster_at_its_ports(door).await;
+        assert!(testkit::end_of(self.process, Some("TERM")).await.status.success());
+        (inner(door.ports()), cluster)
+    }
+}
+
+fn command(dir: &Path, port: u16) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.arg("--data-dir").arg(dir).args(["--port", &port.to_string()]).kill_on_drop(true);
+    command
+}
+
+/// Checks that each node gives clients the present addresses of all nodes. Returns the id of the cluster.
+async fn cluster_at_its_ports(door: &Door) -> String {
+    let ports = door.ports().lock_clients;
+    let mut id = String::new();
+    for port in ports {
+        let cluster = testkit::eventually(READY_WITHIN, "the node to know its cluster", async || {
+            let cluster = send(door.request_on(port, Method::GET, "/v1/cluster")).await.body;
+            cluster["cluster_id"].is_string().then_some(cluster)
+        })
+        .await;
+        for (at, port) in ports.iter().enumerate() {
+            assert_eq!(cluster["members"][at]["client_url"], format!("http://127.0.0.1:{port}"));
+        }
+        id = cluster["cluster_id"].to_string();
+    }
+    id
+}
+
+fn inner(ports: &Ports) -> Vec<u16> {
+    let Ports { checkout, inventory, billing, gateway, lock_clients, lock_peers, .. } = ports;
+    [&checkout[..], inventory, billing, &[*gateway], lock_clients, lock_peers].concat()
+}
+
+/// Listens on these ports, except where another program does.
+fn occupy(ports: &[u16]) -> Vec<TcpListener> {
+    ports.iter().filter_map(|&port| TcpListener::bind(("127.0.0.1", port)).ok()).collect()
+}
+
+fn assert_not_called(listeners: Vec<TcpListener>) {
+    for listener in listeners {
+        listener.set_nonblocking(true).unwrap();
+        assert!(listener.accept().is_err(), "the shop has called {listener:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let (dir, default_ports) = (dirs[0].path(), inner(&defaults()));
+
+    let class = join_all(dirs.iter().map(|dir| Shop::start(dir.path()))).await;
+    let sold = join_all(class.into_iter().map(|shop| shop.sell(1))).await;
+    let cluster = &sold[0].1;
+    assert!(*cluster != sold[1].1 && *cluster != sold[2].1 && sold[1].1 != sold[2].1);
+
+    let defaults = occupy(&default_ports);
+    let are_all_ours = defaults.len() == default_ports.len();
+    let moved = Shop::start(dir).await.sell(2).await;
+    assert!(moved.1 == *cluster && moved.0.iter().all(|port| !default_ports.contains(port)), "{moved:?}");
+    assert_eq!(Shop::start(dir).await.sell(3).await, moved, "a restart has the same ports");
+
+    let earlier = occupy(&moved.0);
+    let again = Shop::start(dir).await.sell(4).await;
+    assert!(again.1 == *cluster && again.0.iter().all(|port| !moved.0.contains(port)), "{again:?}");
+    assert_not_called(earlier);
+
+    // A port that was named is binding, also if it is the default.
+    let port = testkit::free_ports(1)[0];
+    let by_flag = refusal(command(dir, port).args(["--gateway-port", "8401"])).await;
+    let by_variable = refusal(command(dir, port).env("GATEWAY_PORT", "8401")).await;
+    for error in [by_flag, by_variable] {
+        assert!(error.contains("127.0.0.1:8401") && error.contains("--gateway-port"), "{error}");
+    }
+    assert_not_called(defaults);
+
+    let back = Shop::start(dir).await.sell(5).await;
+    assert_eq!(back.1, *cluster);
+    // A developer's own shop may run on the defaults.
+    assert_eq!(back.0 == default_ports, are_all_ours, "{back:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shop_never_calls_the_ports_that_its_lock_cluster_had_before() {
+    let (dir, before, now) = (tempfile::tempdir().unwrap(), free_ports(), free_ports());
+    program::start(dir.path(), &before).await.kill().await;
+    let others = occupy(&inner(&before));
+    let (door, mut shop) = (Door::at(&now), program::start(dir.path(), &now).await);
+    door.event("gala", 1).await;
+    buy(&door, "ana").await;
+    assert_not_called(others);
+    cluster_at_its_ports(&door).await;
+    shop.kill().await;
+}
+
+#[tokio::test]
+async fn a_port_that_is_named_twice_is_refused() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let error =
+        refusal(&mut program::command(dir.path(), &Ports { gateway: ports.billing[0], ..ports })).await;
+    assert!(error.contains("named twice") && error.contains("--gateway-port"), "{error}");
+}

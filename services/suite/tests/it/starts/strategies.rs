@@ -1,0 +1,101 @@
+//! A default strategy that the shop cannot serve.
+
+use std::path::Path;
+
+use reqwest::Method;
+use testkit::{LockServer, Program, eventually, wait_ready};
+use ticketing_types::Strategy;
+use tokio::process::Command;
+
+use super::{buy, refusal};
+use crate::support::program::{self, READY_WITHIN};
+use crate::support::{AllInOne, Door, free_ports};
+
+fn inventory(dir: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.args(["inventory", "--listen", "127.0.0.1:0"]).env("LOCK_URLS", "").current_dir(dir);
+    command
+}
+
+#[tokio::test]
+async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let member = format!("--embed-lock-node 1 --member 1=127.0.0.1:{},127.0.0.1:0", ports.lock_peers[0]);
+    for (words, flag) in [
+        ("--strategy row", "--database-url"),
+        ("--strategy advisory", "--database-url"),
+        ("--strategy redis", "--redis-url"),
+        ("--strategy redis --redis-url=", "--redis-url"),
+        ("--strategy etcd", "--etcd-urls"),
+        ("--strategy consul", "--consul-url"),
+        ("--strategy atomic --redis-url http://[", "--redis-url"),
+    ] {
+        let mut hosting = inventory(dir.path());
+        hosting.args(member.split(' '));
+        for mut command in
+            [program::command(&dir.path().join("shop"), &ports), inventory(dir.path()), hosting]
+        {
+            let error = refusal(command.args(words.split(' '))).await;
+            assert!(error.contains(flag), "{words}: {error}");
+        }
+    }
+    for strategy in ["raft", "raft-unfenced", "raft-early", "raft-global"] {
+        let error = refusal(inventory(dir.path()).env("STRATEGY", strategy)).await;
+        assert!(
+            error.contains(&format!("--strategy {strategy} ")) && error.contains("--lock-urls"),
+            "{error}"
+        );
+    }
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_strategy_with_its_server_sells() {
+    for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
+        let Some(server) = LockServer::start(strategy.name()).await else { continue };
+        let shop = AllInOne::with(|config| {
+            config.strategy = strategy;
+            match strategy {
+                Strategy::Redis => config.rivals.redis_url = Some(server.url()),
+                Strategy::Etcd => config.rivals.etcd_urls = vec![server.url()],
+                _ => config.rivals.consul_url = Some(server.url()),
+            }
+        })
+        .await;
+        shop.door.event("gala", 1).await;
+        buy(&shop.door, "ana").await;
+        shop.stop().await;
+    }
+    let Some(db) = testkit::postgres().await else { return };
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut command = program::command(dir.path(), &ports);
+    command.args(["--strategy", "row", "--database-url", db.url()]);
+    let mut shop = Program::spawn("last-ticket", command).unwrap();
+    shop.ready(READY_WITHIN).await;
+    Door::at(&ports).event("gala", 1).await;
+    buy(&Door::at(&ports), "ana").await;
+    shop.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_inventory_not_ready() {
+    let Some(mut redis) = LockServer::start("redis").await else { return };
+    let (dir, flags) = (tempfile::tempdir().unwrap(), ["--strategy", "redis", "--redis-url", &redis.url()]);
+    let mut command = inventory(dir.path());
+    command.args(flags);
+    let mut inventory = Program::spawn("inventory", command).unwrap();
+    let url = inventory.ready(READY_WITHIN).await;
+    wait_ready(READY_WITHIN, &url).await;
+
+    redis.kill().await;
+    let error = refusal(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
+    assert!(error.contains("--redis-url") && !dir.path().join("shop").exists(), "{error}");
+    let ask = service_kit::http_client().request(Method::GET, format!("{url}/readyz"));
+    eventually(READY_WITHIN, "inventory not to be ready", async || {
+        (ask.try_clone()?.send().await.ok()?.status() == 503).then_some(())
+    })
+    .await;
+
+    redis.start_again().await;
+    wait_ready(READY_WITHIN, &url).await;
+}

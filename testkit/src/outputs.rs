@@ -1,0 +1,40 @@
+//! Outputs that fail, and programs that run with them.
+
+use std::fs::File;
+use std::io::PipeWriter;
+use std::os::fd::OwnedFd;
+use std::process::Output;
+use std::time::Duration;
+
+use tokio::net::unix::pipe;
+use tokio::process::Child;
+
+/// How long a program may take to end. A debug build on a busy machine.
+const END_WITHIN: Duration = Duration::from_secs(60);
+
+/// Returns a pipe whose reader has gone, as after `| head`.
+pub fn closed_pipe() -> PipeWriter {
+    std::io::pipe().expect("a pipe").1
+}
+
+/// Returns both ends of a pipe that is full of empty lines. A write blocks until the test reads.
+pub async fn full_pipe() -> (pipe::Receiver, OwnedFd) {
+    let (writer, reader) = pipe::pipe().expect("a pipe");
+    writer.writable().await.expect("an empty pipe");
+    while writer.try_write(&[b'\n'; 512]).is_ok() {}
+    (reader, writer.into_blocking_fd().expect("a pipe"))
+}
+
+/// Returns a file that accepts no byte. Only Linux has one.
+pub fn full_disk() -> File {
+    File::options().write(true).open("/dev/full").expect("Linux has /dev/full")
+}
+
+/// Waits for the end of a program, after a signal such as `TERM` if one is given.
+pub async fn end_of(program: Child, signal: Option<&str>) -> Output {
+    if let Some(signal) = signal {
+        crate::program::send(program.id(), signal).await.expect("the program runs");
+    }
+    let ended = tokio::time::timeout(END_WITHIN, program.wait_with_output()).await;
+    ended.expect("the program ends").expect("the program was started here")
+}
