@@ -41,6 +41,21 @@ round() { # round STRATEGY SEATS BUYERS: the shop sends all buyers at the same m
   echo "$1: $(field reason || field detail)"
 }
 
+find_parts() { # exports the URLs of the shop's parts, whose ports differ if several shops share a computer
+  must "$shop/v1/topology"
+  INVENTORY_URLS=$(urls_after '"name":"inventory"') BILLING_URLS=$(urls_after '"name":"billing"')
+  LOCK_URLS=$(urls_after '"nodes":')
+  export INVENTORY_URLS BILLING_URLS LOCK_URLS
+}
+urls_after() { # urls_after TEXT: the URLs in $answer from this text to the next service, comma-separated
+  local rest=${answer#*"$1"}
+  grep -oE '"url":"[^"]*"' <<<"${rest%%\"name\":*}" | cut -d'"' -f4 | paste -sd, -
+}
+find_service() { # find_service LOG: waits for the service that was started last, and puts its URL into $service
+  until sleep 1; service=$(sed -n 's/^ready //p' "$1"); [ -n "$service" ]; do kill -0 $! || exit 1; done
+  must "$service/readyz" --retry 20 --retry-delay 1
+}
+
 find_leader() { # puts the number of the lock cluster's leader into $leader, and its URL into $node
   must "$shop/v1/cluster"
   leader=$(field leader) || { echo "The lock cluster has no leader. Try again." >&2; exit 1; }

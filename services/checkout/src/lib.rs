@@ -36,6 +36,8 @@ use std::time::Duration;
 use guard::{Guards, fence};
 use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
+use ticketing_types::Strategy;
+use ticketing_types::inventory::StrategyList;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
@@ -96,7 +98,17 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let mut checkout = assemble(&config, &shutdown).await?;
     let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = sold;
-    let http = HttpService::new("checkout", &config.service.instance);
+    let mut http = HttpService::new("checkout", &config.service.instance);
+    if let strategy @ (Strategy::Row
+    | Strategy::Advisory
+    | Strategy::Redis
+    | Strategy::Etcd
+    | Strategy::Consul) = config.strategy
+    {
+        http = http.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
+            is_offered(inventory, strategy)
+        });
+    }
     checkout.guards.register(&http.metrics);
     let router = http
         .faults(checkout.faults.clone())
@@ -129,4 +141,15 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
             checkout.guards.close().await;
             checkout.store.db.close().await;
         }))
+}
+
+/// Fails if inventory lacks the server of this strategy, which only inventory's flags show. An inventory that does not
+/// answer reports that by its own readiness.
+async fn is_offered(inventory: Peer, strategy: Strategy) -> Result<(), String> {
+    match inventory.get("/v1/strategies").timeout(Duration::from_secs(1)).send::<StrategyList>().await {
+        Ok(offered) if !offered.body.strategies.contains(&strategy) => Err(format!(
+            "inventory has no server for --strategy {strategy}: start both with the same strategy"
+        )),
+        _ => Ok(()),
+    }
 }

@@ -121,10 +121,10 @@ impl Suite {
 
     async fn start_parts(&mut self, config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
-        let nodes =
+        let starting =
             nodes.iter().map(|node| HostedNode::start_among_all("last-ticket", node.clone(), &self.shutdown));
         let mut started = Ok(());
-        for (id, node) in (1..).zip(join_all(nodes).await) {
+        for (id, node) in (1..).zip(join_all(starting).await) {
             match node.with_context(|| format!("cannot start lock node {id}")) {
                 Ok(node) => self.nodes.push(node),
                 Err(error) => started = started.and(Err(error)),
@@ -150,9 +150,14 @@ impl Suite {
             let started = thread.spawn(start).await?.with_context(|| format!("cannot start {name}"));
             self.services.push((name, started?));
         }
-        let front_door = self.front_door();
-        let ready = self.shutdown.run_until_cancelled(ready::wait(&front_door, READY_WITHIN));
-        ready.await.context("the shop was stopped before it was ready")?
+        let ready = async {
+            // Two nodes are enough to sell. The third may be about to stop, because the others refuse its disk.
+            for node in nodes {
+                ready::wait(&format!("http://{}", node.client_addr), READY_WITHIN).await?;
+            }
+            ready::wait(&self.front_door(), READY_WITHIN).await
+        };
+        self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
     }
 
     /// Starts a thread with its own runtime.

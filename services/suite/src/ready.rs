@@ -28,7 +28,7 @@ pub(crate) async fn check_strategy(config: &SuiteConfig) -> anyhow::Result<()> {
     }
 }
 
-/// Waits until the front door is ready. The error says what is missing.
+/// Waits until the front door, or another part, is ready. The error says what is missing.
 pub async fn wait(front_door: &str, within: Duration) -> anyhow::Result<()> {
     let http = service_kit::http_client();
     let until = Instant::now() + within;

@@ -64,31 +64,13 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
     shop.stop().await;
 }
 
-/// Returns the commands that a lab prints, with the ports and the folder of this shop in place of the usual ones.
+/// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
 fn block(number: &str, shop: &AllInOne, url: &str) -> Command {
-    let ports = shop.door.ports();
-    let mut script = String::from_utf8(lab(&[number, "--commands"]).stdout)
-        .unwrap()
-        .replace(":8201", &format!(":{}", ports.inventory[0]))
-        .replace(":8202", &format!(":{}", ports.inventory[1]))
-        .replace(".last-ticket", shop.data_dir().to_str().unwrap());
-    if script.contains(":8103") {
-        script = script.replace(":8103", &format!(":{}", testkit::free_ports(1)[0]));
-    }
+    let script = String::from_utf8(lab(&[number, "--commands"]).stdout).unwrap();
+    let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
     let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", &script]).env_clear().env("LAB_TARGET", url).current_dir(shop.data_dir());
     bash.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
-    // For the checkout instance of lab 10.
-    for (name, ports) in [
-        ("INVENTORY_URLS", &ports.inventory[..]),
-        ("BILLING_URLS", &ports.billing),
-        ("LOCK_URLS", &ports.lock_clients),
-    ] {
-        bash.env(
-            name,
-            ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(","),
-        );
-    }
     bash
 }

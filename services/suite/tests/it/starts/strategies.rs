@@ -99,3 +99,22 @@ async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_invent
     redis.start_again().await;
     wait_ready(READY_WITHIN, &url).await;
 }
+
+#[tokio::test]
+async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = inventory(dir.path());
+    command.args(["--strategy", "atomic"]);
+    let mut inventory = Program::spawn("inventory", command).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.args(["checkout", "--listen", "127.0.0.1:0", "--strategy", "row"]).current_dir(&dir);
+    let url = inventory.ready(READY_WITHIN).await;
+    command.args(["--inventory-urls", &url, "--billing-urls", &url]);
+    let mut checkout = Program::spawn("checkout", command).unwrap();
+    let ask = service_kit::http_client().get(checkout.ready(READY_WITHIN).await + "/readyz");
+    eventually(READY_WITHIN, "checkout to name the flag", async || {
+        let answer = ask.try_clone()?.send().await.ok().filter(|answer| answer.status() == 503)?;
+        answer.text().await.ok()?.contains("--strategy row").then_some(())
+    })
+    .await;
+}
