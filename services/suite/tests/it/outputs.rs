@@ -1,4 +1,4 @@
-//! Outputs that are closed, stalled or on a full disk. `loadtest` has further tests of its own.
+//! Outputs that are closed, stalled or on a full disk. `loadtest` has more tests in its crate.
 
 use std::process::Stdio;
 use std::time::Duration;
