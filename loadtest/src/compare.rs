@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use buyers::{RoundReport, StrategyReport, judge};
 use kit_output::out;
 use service_kit::Machine;
+use ticketing_types::plural;
 
 use self::meter::Meter;
 use self::rounds::Rounds;
@@ -84,8 +85,11 @@ fn settings(args: &CompareArgs, target: &str) -> String {
     if args.experiments.contains(&Experiment::LastTickets) {
         let events =
             if args.events > 1 { format!("each of {} events", args.events) } else { "one event".to_owned() };
-        text +=
-            &format!(". The last tickets: {} buyers for {} seats of {events}", args.buyers, args.capacity);
+        text += &format!(
+            ". The last tickets: {} for {} of {events}",
+            plural(args.buyers, "buyer"),
+            plural(args.capacity, "seat")
+        );
     }
     if args.widen_ms > 0 {
         text += &format!(", {} ms of delay between read and write", args.widen_ms);

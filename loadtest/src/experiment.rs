@@ -9,6 +9,7 @@ use buyers::{Plan, RunId, StormPlan};
 use clap::ValueEnum as _;
 use serde::Serialize;
 use ticketing_types::billing::Card;
+use ticketing_types::plural;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
 use crate::cli::CompareArgs;
@@ -100,12 +101,15 @@ impl Experiment {
     /// Says in a few words what happens.
     pub(crate) fn scenario(self, args: &CompareArgs) -> String {
         let plan = self.plan(args);
-        let buyers = plan.buyers;
+        let (buyers, s) = (plural(plan.buyers, "buyer"), if plan.buyers == 1 { "s" } else { "" });
         match self {
-            Self::LastTickets => format!("{buyers} buyers want {} seats", plan.events * plan.capacity),
-            Self::DoubleClick => format!("{buyers} buyers click twice"),
-            Self::DeliveredTwice => format!("{buyers} payments sent twice, {} keys", plan.payment_key()),
-            Self::LostReply => format!("{buyers} replies lost"),
+            Self::LastTickets => format!("{buyers} want{s} {}", plural(plan.events * plan.capacity, "seat")),
+            Self::DoubleClick => format!("{buyers} click{s} twice"),
+            Self::DeliveredTwice => {
+                format!("{} sent twice, {} keys", plural(plan.buyers, "payment"), plan.payment_key())
+            }
+            Self::LostReply if plan.buyers == 1 => "1 reply lost".to_owned(),
+            Self::LostReply => format!("{} replies lost", plan.buyers),
             Self::PausedHolder => "a lock holder is paused".to_owned(),
         }
     }
@@ -150,9 +154,8 @@ impl Experiment {
             Self::DoubleClick | Self::DeliveredTwice => [seats, keys],
             Self::LostReply => [seats, money],
         };
-        let capacity = plan.events * plan.capacity;
-        let unit = if capacity == 1 { "seat" } else { "seats" };
-        format!("{} buyers, {capacity} {unit}, {}", plan.buyers, settings.join(", "))
+        let seats = plural(plan.events * plan.capacity, "seat");
+        format!("{}, {seats}, {}", plural(plan.buyers, "buyer"), settings.join(", "))
     }
 
     fn plan(self, args: &CompareArgs) -> Plan {

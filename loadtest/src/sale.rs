@@ -16,6 +16,7 @@ use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use kit_output::{errln, out, outln};
 use service_kit::input::without_password;
+use ticketing_types::plural;
 
 use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
@@ -101,9 +102,9 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     let strategies = [judge::strategy(args.strategy, vec![report])];
     outln!("\n{}", report::table(&strategies));
     outln!(
-        "{} events with {} seats each, charge strategy {money}, {}.",
-        args.events,
-        args.capacity,
+        "{} with {} each, charge strategy {money}, {}.",
+        plural(args.events, "event"),
+        plural(args.capacity, "seat"),
         target.name
     );
     for threshold in &missed {

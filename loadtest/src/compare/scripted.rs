@@ -21,6 +21,7 @@ use kit_output::{errln, out, outln};
 use serde::Serialize;
 use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::plural;
 
 use self::events::EVENTS_MAX;
 use self::traffic::Traffic;
@@ -119,13 +120,13 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
         (
             seen.elsewhere > 0,
             format!(
-                "{} purchases went to another address than BASE_URL, and are not audited",
-                seen.elsewhere
+                "{} went to another address than BASE_URL, which is not audited",
+                plural(seen.elsewhere, "purchase")
             ),
         ),
         (
             outcome.broken_iterations > 0,
-            format!("{} iterations did not reach their end", outcome.broken_iterations),
+            format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")),
         ),
     ];
     let mut notes = seen.answers.doubts(added.sold);

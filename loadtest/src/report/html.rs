@@ -5,6 +5,7 @@
 use askama::Template;
 use buyers::{StrategyReport, StrategyVerdict};
 use ticketing_types::Strategy;
+use ticketing_types::plural;
 
 use super::summary::Summary;
 use super::{Comparison, Sale, Timeline};
@@ -43,8 +44,8 @@ pub(super) fn page(comparison: &Comparison) -> String {
         let round = strategy.rounds.iter().max_by_key(|round| round.oversold)?;
         let in_words = match round.oversold {
             0 if strategy.verdict == StrategyVerdict::Unknown => "unknown".to_owned(),
-            0 => format!("{} of {} seats", round.sold, round.capacity),
-            over => format!("{} tickets for {} seats: {over} too many", round.sold, round.capacity),
+            0 => format!("{} of {}", round.sold, plural(round.capacity, "seat")),
+            over => format!("{} tickets for {}: {over} too many", round.sold, plural(round.capacity, "seat")),
         };
         Some(bar(strategy, vec![(round.sold - round.oversold) as f64, round.oversold as f64], in_words))
     });

@@ -154,7 +154,7 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
 async fn buyers_who_do_not_compete_are_no_evidence() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     for (buyers, status, row) in [
-        ("--buyers 1 --capacity 1", 2, "1 buyers want 1 seats inventory – – unknown"),
+        ("--buyers 1 --capacity 1", 2, "1 buyer wants 1 seat inventory – – unknown"),
         ("--buyers 3 --capacity 1 --events 3", 2, "3 buyers want 3 seats inventory – – unknown"),
         ("--buyers 9 --capacity 9", 0, "9 buyers want 9 seats inventory – – untested"),
     ] {

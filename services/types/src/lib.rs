@@ -29,6 +29,7 @@ pub mod id;
 pub mod idempotency;
 pub mod inventory;
 pub mod money;
+mod plural;
 pub mod stepping;
 pub mod strategy;
 
@@ -38,6 +39,7 @@ pub use context::CallContext;
 pub use id::{Buyer, EventId, HoldId, PaymentId, PurchaseId, RefundId, TicketId};
 pub use idempotency::IdempotencyKey;
 pub use money::{Currency, Money};
+pub use plural::plural;
 pub use service_kit::{Effect, FaultSpec};
 pub use strategy::{ChargeStrategy, PaymentKey, Strategy};
 

@@ -70,7 +70,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
 async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
     for (code, defect, variable, status, message) in [
         (PLAIN, Some(Defect::SellsForever), "A=1", 1, "\nfail "),
-        (PLAIN, None, "THROW=1", 2, "4 iterations did not reach their end"),
+        (PLAIN, None, "THROW=1", 2, "4 iterations did not reach the end"),
         (PLAIN, None, "FIXED=atomic", 3, "lock-strategy: \"atomic\" instead of \"raft\""),
         (PLAIN, Some(Defect::HasNoSuchStrategy), "A=1", 3, "\nskipped "),
         ("", None, "A=1", 2, "the script has sent no purchase"),

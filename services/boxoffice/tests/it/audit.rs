@@ -95,7 +95,7 @@ async fn records_that_agree_pass() {
     assert_eq!(report["verdict"], "pass", "{report:#}");
     assert_eq!((&report["sold"], &report["charged"]), (&json!(1), &json!(1)));
     assert_eq!(report["stale_tokens_rejected"], 2);
-    assert_eq!(report["invariants"]["I2"]["detail"], "1 of 1 seats sold, all to finished purchases");
+    assert_eq!(report["invariants"]["I2"]["detail"], "1 of 1 seat sold, all to finished purchases");
 }
 
 #[tokio::test]

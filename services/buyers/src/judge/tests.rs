@@ -232,7 +232,7 @@ fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
     break_promise(&mut unguarded, "I2");
     unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
     let report = strategy(Strategy::None, vec![round(&unguarded)]);
-    assert_eq!(report.reason, "oversold in 1 of 1 rounds (median 2)");
+    assert_eq!(report.reason, "oversold in 1 of 1 round (median 2)");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Explains verdicts in sentences, with the numbers.
 
 use ticketing_types::audit::Verdict;
+use ticketing_types::plural;
 
 use crate::stats::median;
 use crate::{RoundReport, StormReport, StrategyVerdict};
@@ -46,11 +47,11 @@ fn numbers(report: &RoundReport) -> String {
 }
 
 pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
-    let n = rounds.len();
+    let (n, of_all) = (rounds.len(), plural(rounds.len(), "round"));
     let how_often = |what: &str, number: fn(&RoundReport) -> i64| {
         let times = rounds.iter().filter(|r| number(r) > 0).count();
         let median = median(rounds.iter().map(|r| number(r) as f64));
-        (times > 0).then(|| format!("{what} in {times} of {n} rounds (median {median})"))
+        (times > 0).then(|| format!("{what} in {times} of {of_all} (median {median})"))
     };
     match verdict {
         StrategyVerdict::Fail | StrategyVerdict::Unknown => rounds
@@ -69,11 +70,11 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
             damage.unwrap_or_else(|| "nothing oversold or charged twice, but other checks failed".to_owned())
         }
         StrategyVerdict::RaceNotReproduced => {
-            format!("nothing went wrong in {n} rounds, but these settings do not promise that")
+            format!("nothing went wrong in {of_all}, but these settings do not promise that")
         }
         StrategyVerdict::Pass => match how_often("buyers were not served", |r| r.unserved) {
             Some(unserved) => format!("every promise kept, but {unserved}"),
-            None => format!("every promise kept in {n} of {n} rounds"),
+            None => format!("every promise kept in {n} of {of_all}"),
         },
         StrategyVerdict::Skipped => String::new(),
     }

@@ -13,8 +13,9 @@ use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::checkout::{PurchaseDetails, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{EntryKind, EntryRecord};
 use ticketing_types::inventory::{HoldDetails, HoldRecord, HoldStatus};
+use ticketing_types::plural;
 
-use super::findings::{Findings, name, plural};
+use super::findings::{Findings, name};
 use super::records::View;
 
 /// `Err` says which two records disagree.
@@ -40,7 +41,7 @@ pub(super) fn records_agree(view: &View<'_>) -> Invariant {
     }
     findings.verdict(format!(
         "{}, each in agreement with its hold, its payment and the ledger",
-        plural(view.purchases().len() as i64, "purchase")
+        plural(view.purchases().len(), "purchase")
     ))
 }
 

@@ -50,10 +50,6 @@ impl Findings {
     }
 }
 
-pub(super) fn plural(n: i64, what: &str) -> String {
-    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
-}
-
 /// Returns the word for a status or a kind.
 pub(super) fn name(variant: impl Debug) -> String {
     format!("{variant:?}").to_lowercase()

@@ -6,9 +6,10 @@ use ticketing_types::audit::Invariant;
 use ticketing_types::billing::PaymentStatus;
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 use ticketing_types::inventory::{HoldRecord, HoldStatus};
+use ticketing_types::plural;
 
 use super::agreement::records_agree;
-use super::findings::{name, plural};
+use super::findings::name;
 use super::records::{GRACE, View};
 
 /// Checks all promises that the records can prove.
@@ -34,12 +35,13 @@ fn stock_adds_up(view: &View<'_>) -> Invariant {
         let sum = event.available + event.held + event.sold;
         let equation = format!("{} available + {} held + {} sold", event.available, event.held, event.sold);
         if sum != event.capacity {
-            findings.wrong(format!("{equation} = {sum}, but there are {} seats", event.capacity));
+            findings
+                .wrong(format!("{equation} = {sum}, but the event has {}", plural(event.capacity, "seat")));
         }
         if event.available < 0 || event.held < 0 || event.sold < 0 {
             findings.wrong(format!("a number is below 0: {equation}"));
         }
-        kept = format!("{} seats = {equation}", event.capacity);
+        kept = format!("{} = {equation}", plural(event.capacity, "seat"));
     }
     findings.verdict(kept)
 }
@@ -50,7 +52,11 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
     if let Some(event) = view.records.inventory.as_ref().map(|records| &records.event) {
         let (sold, capacity) = (event.sold, event.capacity);
         if sold > capacity {
-            findings.wrong(format!("{sold} tickets for {capacity} seats: {} too many", sold - capacity));
+            findings.wrong(format!(
+                "{sold} tickets for {}: {} too many",
+                plural(capacity, "seat"),
+                sold - capacity
+            ));
         }
         let have_seats = |purchase: &&PurchaseRecord| match purchase.status {
             PurchaseStatus::Completed => true,
@@ -67,7 +73,7 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
                 findings.wrong(format!("{buyer} has {seats} seats, but the limit per buyer is {limit}"));
             }
         }
-        kept = format!("{sold} of {capacity} seats sold, all to finished purchases");
+        kept = format!("{sold} of {} sold, all to finished purchases", plural(capacity, "seat"));
     }
     findings.verdict(kept)
 }
@@ -109,9 +115,9 @@ fn charged_what_it_costs(view: &View<'_>) -> Invariant {
         }
     }
     view.note_pending(&mut findings);
-    let purchases = view.purchases().len();
+    let purchases = plural(view.purchases().len(), "purchase");
     findings.verdict(format!(
-        "{purchases} purchases, each charged its price once or not at all; {total_minor} charged, in minor units"
+        "{purchases}, each charged its price once or not at all; {total_minor} charged, in minor units"
     ))
 }
 
@@ -122,7 +128,7 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
         keys += 1;
         let charges: i64 = group.iter().map(|purchase| view.charges(purchase)).sum();
         if group.len() > 1 || charges > 1 {
-            let (purchases, charges) = (plural(group.len() as i64, "purchase"), plural(charges, "charge"));
+            let (purchases, charges) = (plural(group.len(), "purchase"), plural(charges, "charge"));
             findings.wrong(format!("{} has {purchases} and {charges} under one key", group[0].buyer));
         } else if let [PurchaseRecord { id, details: Some(details), .. }] = group[..]
             && details.key_owner.as_deref() != Some(id.as_str())
@@ -134,7 +140,7 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
             ));
         }
     }
-    findings.verdict(format!("{keys} keys, each with one purchase and at most one charge"))
+    findings.verdict(format!("{}, each with one purchase and at most one charge", plural(keys, "key")))
 }
 
 fn refunds_within_charges(view: &View<'_>) -> Invariant {
@@ -232,8 +238,10 @@ fn each_hold_ends_once(view: &View<'_>) -> Invariant {
             }
         }
     }
-    findings
-        .verdict(format!("{} holds, each released, expired or turned into its tickets", view.holds().len()))
+    findings.verdict(format!(
+        "{}, each released, expired or turned into its tickets",
+        plural(view.holds().len(), "hold")
+    ))
 }
 
 fn tokens_never_fall(view: &View<'_>) -> Invariant {
@@ -248,8 +256,8 @@ fn tokens_never_fall(view: &View<'_>) -> Invariant {
             let last = tokens.last().unwrap_or(first);
             let refused = view.records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected);
             format!(
-                "{} writes with tokens {first} to {last}, in order; {refused} stale ones refused",
-                tokens.len()
+                "{} with tokens {first} to {last}, in order; {refused} stale ones refused",
+                plural(tokens.len(), "write")
             )
         }
     })

@@ -7,8 +7,9 @@ use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
 use ticketing_types::inventory::{HoldRecord, HoldStatus, InventoryRecords};
+use ticketing_types::plural;
 
-use super::findings::{Findings, plural};
+use super::findings::Findings;
 
 /// How long something may be unfinished after its time: the recovery worker looks every few seconds.
 pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
