@@ -4,6 +4,11 @@
 //! on PostgreSQL. So [`for_each_engine!`] runs a test on both. If PostgreSQL is not installed, the test
 //! prints SKIPPED and passes. If the variable `CI` is set, it fails.
 
+use std::time::Duration;
+
+use sqlx::{AssertSqlSafe, Connection as _};
+
+use crate::eventually;
 use crate::server::Database;
 use crate::skip::skip;
 
@@ -29,8 +34,49 @@ impl TestDb {
 
     /// Stops the server like a crash, and starts it again. For [`own_postgres`] only.
     pub fn restart(&self) {
+        self.on_server().restart_server();
+    }
+
+    /// Replaces the server with a standby that `pg_basebackup` has made, on the same port. `select pg_promote()` ends
+    /// that. For [`own_postgres`] only.
+    pub async fn become_standby(&self) {
+        self.on_server().prepare_standby().expect("a copy of the server");
+        self.restart();
+        eventually(Duration::from_secs(60), "the standby", async || {
+            let mut admin = self.on_server().admin().await.ok()?;
+            let is_standby = sqlx::query_scalar::<_, bool>("select pg_is_in_recovery()");
+            is_standby.fetch_one(&mut admin).await.ok()?.then_some(())
+        })
+        .await;
+    }
+
+    /// Runs statements as the administrator, in the database `postgres`. `{db}` is the name of this database.
+    pub async fn administer(&self, statements: &[&str]) {
+        let mut admin = self.on_server().admin().await.expect("a connection");
+        for statement in statements {
+            let sql = AssertSqlSafe(statement.replace("{db}", self.on_server().name()));
+            sqlx::raw_sql(sql).execute(&mut admin).await.expect(statement);
+        }
+        admin.close().await.expect("the connection closes");
+    }
+
+    /// Ends the sessions of this database and of those of [`TestDb::url_for`], and waits for their end.
+    pub async fn end_sessions(&self) {
+        const SESSIONS: &str = "array(select pid from pg_stat_activity where starts_with(datname, '{db}'))";
+        // A session leaves the list shortly before its connection is closed.
+        let end = format!(
+            "do $$ declare pids int[] := {SESSIONS}; begin
+                 perform pg_terminate_backend(pid) from unnest(pids) pid;
+                 while pids && {SESSIONS} loop perform pg_sleep(0.005), pg_stat_clear_snapshot(); end loop;
+                 perform pg_sleep(0.01);
+             end $$"
+        );
+        self.administer(&[&end]).await;
+    }
+
+    fn on_server(&self) -> &Database {
         let Keep::Postgres { database } = &self.keep else { panic!("SQLite has no server") };
-        database.restart_server();
+        database
     }
 
     /// Returns the URL of another database, for tests with several services. It is deleted together with this

@@ -72,6 +72,26 @@ impl Database {
         let mut input = server.input.lock().expect("no test panics in here");
         input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
     }
+
+    /// Copies the server with `pg_basebackup`. The next restart starts the copy, as a standby.
+    pub(crate) fn prepare_standby(&self) -> anyhow::Result<()> {
+        let Server::Own { server } = &self.server else { panic!("other processes use this server, too") };
+        let copy = server.dir.path().join("standby");
+        let mut backup = Command::new(newest_bin()?.join("pg_basebackup"));
+        backup.args(["--checkpoint=fast", "--no-sync", "--dbname", &server.url, "--pgdata"]).arg(&copy);
+        let made = as_user(&mut backup, server_user()?).current_dir("/").output()?;
+        ensure!(made.status.success(), "pg_basebackup failed: {}", String::from_utf8_lossy(&made.stderr));
+        Ok(std::fs::write(copy.join("standby.signal"), "")?)
+    }
+
+    /// Connects to the database `postgres` of the server.
+    pub(crate) async fn admin(&self) -> sqlx::Result<PgConnection> {
+        PgConnection::connect(&format!("{}/postgres", server_of(&self.url))).await
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
 }
 
 /// Removes the database and the parameters from a URL.
@@ -120,7 +140,7 @@ struct OwnServer {
     watcher: Child,
     /// Each line restarts the server. The end of the input stops it.
     input: std::sync::Mutex<Option<ChildStdin>>,
-    _dir: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl OwnServer {
@@ -154,7 +174,7 @@ impl OwnServer {
         let mut watcher = spawn_watched(&bin, &data, dir.path(), port, user)?;
         let input = std::sync::Mutex::new(watcher.stdin.take());
         // From here on, dropping `server` stops it, also if it does not become ready.
-        let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, _dir: dir };
+        let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
         let admin_url = format!("{}/postgres", server.url);
         eventually(START_WITHIN, "PostgreSQL to take connections", async || {
             PgConnection::connect(&admin_url).await.ok()?.close().await.ok()
@@ -184,6 +204,7 @@ fn spawn_watched(
         "$@" </dev/null & server=$!
         while read -r _; do
             kill -QUIT "$server"; wait "$server"
+            if [ -d "$dir/standby" ]; then rm -rf "$dir/data"; mv "$dir/standby" "$dir/data"; fi
             "$@" </dev/null & server=$!
         done
         kill -QUIT "$server"; wait "$server"; rm -rf "$dir""#;
