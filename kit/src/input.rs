@@ -31,16 +31,32 @@ pub fn with_scheme(scheme: &str, url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
 }
 
-/// Hides the passwords of a URL, for messages. It does not parse the URL, because errors also show invalid ones.
+/// Hides the passwords of a URL, for messages.
+///
+/// It does not parse the URL, because errors also show invalid ones, and a password can contain any sign. So it hides all that
+/// could be one: from the first `:` to the last `@`, and from a parameter such as `password=` to the end.
 pub fn without_password(url: &str) -> String {
-    // The parameter first, up to the end: its value may contain an `@` or an `&`.
-    let parameter = ["password=", "pass="].iter().filter_map(|name| Some(url.find(name)? + name.len())).min();
-    let url = parameter.map_or(url.to_owned(), |value_at| format!("{}***", &url[..value_at]));
-    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
-    match rest.rsplit_once('@').and_then(|(login, host)| Some((login.split_once(':')?.0, host))) {
-        Some((user, host)) => format!("{scheme}{user}:***@{host}"),
-        None => url,
+    let is_scheme = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "+-. ".contains(c));
+    let scheme = url.split_once("://").map(|(name, _)| name).filter(|name| is_scheme(name));
+    let start = scheme.map_or(0, |name| name.len() + "://".len());
+    let colon = url[start..].find(':').map(|at| start + at);
+    let login = colon.zip(url.rfind('@')).filter(|(colon, at)| colon < at);
+    let parameter = url.match_indices('=').map(|(at, _)| at).find(|&at| ends_with_secret_name(&url[..at]));
+    match (login, parameter) {
+        (Some((colon, at)), Some(equals)) if at < equals => {
+            format!("{}:***{}=***", &url[..colon], &url[at..equals])
+        }
+        (Some((colon, _)), Some(equals)) => format!("{}***", &url[..=colon.min(equals)]),
+        (Some((colon, at)), None) => format!("{}:***{}", &url[..colon], &url[at..]),
+        (None, Some(equals)) => format!("{}=***", &url[..equals]),
+        (None, None) => url.to_owned(),
     }
+}
+
+/// A name with a `%` could be any name.
+fn ends_with_secret_name(text: &str) -> bool {
+    let name = text.rsplit(['?', '&']).next().unwrap_or_default().trim_end().to_lowercase();
+    name.contains('%') || ["password", "pass", "pwd"].iter().any(|secret| name.ends_with(secret))
 }
 
 #[cfg(test)]
@@ -71,7 +87,12 @@ mod tests {
     fn a_password_is_never_shown() {
         for (url, shown) in [
             ("postgres://me:p@ss@db:5432/x", "postgres://me:***@db:5432/x"),
-            ("postgres://db:5432/x?user=me&password=p@ss", "postgres://db:5432/x?user=me&password=***"),
+            ("postgres://db:5432/x?user=me&password=p", "postgres://db:5432/x?user=me&password=***"),
+            ("postgres://db/x?user=me&password=p:a@ss", "postgres://db/x?user=me&password=***"),
+            ("postgres://me:p@db/x?password=p", "postgres://me:***@db/x?password=***"),
+            ("postgres://me:mypass=word@db/x", "postgres://me:***"),
+            // `db` could be a user.
+            ("postgres://db:5432/x?user=me&password=p@ss", "postgres://db:***"),
             ("redis://:pass@cache", "redis://:***@cache"),
             ("me:pass@etcd:2379", "me:***@etcd:2379"),
             ("postgres://me@db/x", "postgres://me@db/x"),
