@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use crate::{
-    errors::{commit_error, is_outcome_unknown, is_retryable, timed_out},
+    errors::{cannot_write, commit_error, is_outcome_unknown, is_refusal_to_write, is_retryable, timed_out},
     pool::WAIT_MAX,
 };
 
@@ -112,6 +112,7 @@ async fn run<D, T, R>(
 fn for_each(error: &sqlx::Error) -> sqlx::Error {
     match is_outcome_unknown(error) {
         true => commit_error(sqlx::Error::Protocol(error.to_string())),
+        false if is_refusal_to_write(error) => cannot_write(error.to_string()),
         // Nothing was written, and the same row may be tried again.
         false => io::Error::other(error.to_string()).into(),
     }

@@ -12,11 +12,12 @@ use sqlx::migrate::Migrator;
 use tokio::time::timeout;
 
 use crate::{
-    errors::{commit_error, is_retryable, timed_out},
-    pool::{__in_time, Work},
-    postgres::PostgresDb,
+    errors::{commit_error, is_refusal_to_write, is_retryable, timed_out},
+    pool::__in_time,
+    postgres::{self, PostgresDb},
     sqlite::SqliteDb,
     tx::{self, Ended, Tx},
+    work::Work,
 };
 
 /// How often a transaction is tried while the database is busy.
@@ -65,7 +66,7 @@ impl Db {
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
         let opened = open(engine_of(url)?, url, migrations).await;
-        Ok(Self { inner: opened.with_context(|| format!("cannot open {}", without_password(url)))? })
+        Ok(Self { inner: opened.with_context(|| cannot_open(url))? })
     }
 
     /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a program with several
@@ -76,7 +77,7 @@ impl Db {
             Engine::Sqlite => SqliteDb::check(url, migrations.sqlite).await,
             Engine::Postgres => PostgresDb::check(url, migrations.postgres).await,
         };
-        checked.with_context(|| format!("cannot open {}", without_password(url)))
+        checked.with_context(|| cannot_open(url))
     }
 
     pub fn engine(&self) -> Engine {
@@ -148,6 +149,11 @@ impl Db {
                 Err(error) => Err(error),
             };
             let error = match result {
+                // This does not pass within the pauses between the tries.
+                Err(error) if is_refusal_to_write(&error) => {
+                    self.note_refusal();
+                    return Err(error);
+                }
                 Err(error) if is_retryable(&error) => error,
                 result => return result,
             };
@@ -187,9 +193,20 @@ impl Db {
         }))
     }
 
-    /// Checks that the database answers.
+    /// Checks that the database answers and accepts writes. Writes nothing while all is well.
     pub async fn ping(&self) -> sqlx::Result<()> {
-        crate::with_reader!(self, c => sqlx::query("select 1").execute(c).await.map(|_| ()))
+        match &self.inner {
+            Inner::Sqlite(engine) => engine.ping().await,
+            Inner::Postgres(engine) => engine.ping().await,
+        }
+    }
+
+    /// Makes [`Db::ping`] fail until a write succeeds there.
+    fn note_refusal(&self) {
+        match &self.inner {
+            Inner::Sqlite(engine) => engine.note_refusal(),
+            Inner::Postgres(engine) => engine.note_refusal(),
+        }
     }
 
     /// Waits for the transactions in progress, and closes all connections.
@@ -216,6 +233,14 @@ fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyh
     })
 }
 
+/// Shows a server's URL only if it can be read. In another one, any part could be the password.
+fn cannot_open(url: &str) -> String {
+    match url.starts_with("sqlite:") || postgres::is_readable(url) {
+        true => format!("cannot open {}", without_password(url)),
+        false => "cannot read the database URL".to_owned(),
+    }
+}
+
 fn engine_of(url: &str) -> anyhow::Result<Engine> {
     match url.split(':').next().unwrap_or_default() {
         "sqlite" => Ok(Engine::Sqlite),
@@ -227,11 +252,13 @@ fn engine_of(url: &str) -> anyhow::Result<Engine> {
     }
 }
 
-/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may be paths.
+/// `localhost:5432/shop` and `me@localhost/shop` can only mean PostgreSQL. Other texts without a scheme may be paths, or
+/// keywords such as `host=db`.
 fn with_scheme_if_server(url: &str) -> String {
     let server = url.split('/').next().unwrap_or_default();
     let has_port = server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    if !url.starts_with("sqlite:") && (has_port || server.contains('@')) {
+    let has_keywords = server.split([':', '@']).next().is_some_and(|start| start.contains('='));
+    if !url.starts_with("sqlite:") && !has_keywords && (has_port || server.contains('@')) {
         with_scheme("postgres", url)
     } else {
         url.to_owned()

@@ -2,12 +2,21 @@
 //!
 //! * A unique index has refused the row ([`UniqueIndex`]): another request was first.
 //! * The transaction may have been committed ([`is_outcome_unknown`]): the answer to the commit was lost.
-//! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection.
+//! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection, a database that is
+//!   read-only or full.
 //! * Everything else is a defect.
+//!
+//! `codes.rs` has the codes of the two engines.
 
 use std::{io, time::Duration};
 
 use service_kit::Problem;
+
+use crate::codes::{Cause, Meaning};
+
+/// Why PostgreSQL refuses each write.
+pub(crate) const READ_ONLY: &str =
+    "the server is read-only: it is a standby, or default_transaction_read_only is on";
 
 const UNTRANSLATABLE_CHARACTER: &str = "22P05";
 
@@ -76,42 +85,43 @@ pub(crate) fn timed_out(what: &str) -> sqlx::Error {
     io::Error::new(io::ErrorKind::TimedOut, what).into()
 }
 
+/// The error of a database that does not accept writes, if no statement has reported that.
+pub(crate) fn cannot_write(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> sqlx::Error {
+    io::Error::new(io::ErrorKind::ReadOnlyFilesystem, why).into()
+}
+
 /// Marks an error of a commit, unless the database itself says that nothing was committed.
 pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
-    let code = error.as_database_error().and_then(|error| error.code());
-    if code.is_some_and(|code| is_rolled_back(&code)) {
+    if error.as_database_error().is_some_and(|error| Meaning::of(error).is_rolled_back) {
         return error;
     }
     sqlx::Error::Io(io::Error::other(CommitUnknown(error)))
 }
 
-/// Whether a commit with this answer has certainly not happened.
-fn is_rolled_back(code: &str) -> bool {
-    match code {
-        // statement completion unknown
-        "40003" => false,
-        // the session had ended before the commit
-        "25P03" => true,
-        // a wrong value, a constraint, a rollback, a mistake in the statement, a lock timeout
-        _ if code.len() == 5 => ["22", "23", "40", "42", "55"].iter().any(|class| code.starts_with(class)),
-        // SQLite: no open transaction, busy, locked, constraint
-        _ => code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 1 | 5 | 6 | 19)),
-    }
+/// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is starting, read-only
+/// or full.
+pub fn is_retryable(error: &sqlx::Error) -> bool {
+    !is_outcome_unknown(error) && cause_of(error) != Cause::Statement
 }
 
-/// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is starting.
-pub fn is_retryable(error: &sqlx::Error) -> bool {
+/// Whether the database does not accept writes. The outcome of this one can still be unknown.
+pub(crate) fn is_refusal_to_write(error: &sqlx::Error) -> bool {
+    cause_of(error) == Cause::CannotWrite
+}
+
+fn cause_of(error: &sqlx::Error) -> Cause {
     match error {
-        unknown if is_outcome_unknown(unknown) => false,
+        sqlx::Error::Database(error) => Meaning::of(error.as_ref()).cause,
+        sqlx::Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(CommitUnknown(error)) => cause_of(error),
+            None if error.kind() == io::ErrorKind::ReadOnlyFilesystem => Cause::CannotWrite,
+            None => Cause::Passing,
+        },
         sqlx::Error::PoolTimedOut
         | sqlx::Error::PoolClosed
-        | sqlx::Error::Io(_)
-        | sqlx::Error::WorkerCrashed => true,
-        sqlx::Error::Database(error) => match error.code().as_deref() {
-            Some(code) => is_retryable_code(code),
-            None => false,
-        },
-        _ => false,
+        | sqlx::Error::WorkerCrashed
+        | sqlx::Error::Tls(_) => Cause::Passing,
+        _ => Cause::Statement,
     }
 }
 
@@ -123,6 +133,10 @@ pub fn problem(error: &sqlx::Error) -> Problem {
         tracing::warn!(%error, "the database did not answer a commit");
         Problem::busy("outcome-unknown", retry_after)
             .detail("the request may have been executed; send the same request again")
+    } else if is_refusal_to_write(error) {
+        tracing::warn!(%error, "the database does not accept writes");
+        Problem::busy("database-busy", retry_after)
+            .detail("the database does not accept writes; nothing was done")
     } else if is_retryable(error) {
         tracing::warn!(%error, "the database is busy");
         Problem::busy("database-busy", retry_after).detail("the database is busy; nothing was done")
@@ -139,34 +153,11 @@ pub fn problem(error: &sqlx::Error) -> Problem {
     }
 }
 
-/// SQLSTATEs of PostgreSQL are five characters; SQLite's extended result codes are numbers, of which the low
-/// byte says busy (5) or locked (6).
-fn is_retryable_code(code: &str) -> bool {
-    match code {
-        // serialization failure, deadlock, lock timeout, statement cancelled, too many connections,
-        // server shutting down or starting, session ended while idle in a transaction
-        "40001" | "40P01" | "55P03" | "57014" | "53300" | "57P01" | "57P02" | "57P03" | "25P03" => true,
-        _ if code.len() == 5 && code.starts_with("08") => true, // connection exceptions
-        _ if code.len() < 5 => code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 5 | 6)),
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io;
 
-    use super::{commit_error, is_outcome_unknown, is_retryable, is_retryable_code, is_rolled_back};
-
-    #[test]
-    fn contention_and_lost_connections_are_retryable_and_constraints_are_not() {
-        for code in ["40001", "40P01", "55P03", "08006", "5", "517", "262"] {
-            assert!(is_retryable_code(code), "{code}");
-        }
-        for code in ["23505", "23514", "42P01", "1555", "2067", "275", "1"] {
-            assert!(!is_retryable_code(code), "{code}");
-        }
-    }
+    use super::{commit_error, is_outcome_unknown, is_retryable};
 
     #[test]
     fn a_connection_that_breaks_is_retryable_before_the_commit_and_an_unknown_outcome_at_it() {
@@ -175,15 +166,5 @@ mod tests {
         let at_commit = commit_error(broken());
         assert!(is_outcome_unknown(&at_commit) && !is_retryable(&at_commit));
         assert!(at_commit.to_string().contains("not known"), "{at_commit}");
-    }
-
-    #[test]
-    fn a_commit_that_the_database_itself_refused_has_not_happened() {
-        for code in ["40001", "40P01", "23505", "55P03", "25P03", "1", "5", "517", "787"] {
-            assert!(is_rolled_back(code), "{code}");
-        }
-        for code in ["40003", "08006", "08007", "57P01", "XX000", "10", "13"] {
-            assert!(!is_rolled_back(code), "{code}");
-        }
     }
 }

@@ -47,6 +47,7 @@
 
 mod batch;
 mod checked;
+mod codes;
 mod conditional;
 mod db;
 mod errors;
@@ -56,6 +57,7 @@ mod pool;
 mod postgres;
 mod sqlite;
 mod tx;
+mod work;
 mod writer;
 
 pub use batch::Batch;
@@ -65,6 +67,7 @@ pub use db::{Db, Engine, Migrations};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};
 pub use pool::__in_time as in_time;
 pub use postgres::per_service_url;
+pub use sqlite::sqlite_url;
 pub use tx::{Ended, Tx};
 
 #[doc(hidden)]

@@ -1,90 +1,145 @@
-//! [`Pool`]: connections that are lent to one caller after the other, and the transactions ([`Work`]) on them.
+//! [`Pool`]: connections that are lent to one caller after the other.
 //!
 //! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each query. This pool
 //! keeps a connection whose last work succeeded, and closes all others. `docs/performance.md` compares the two.
+//!
+//! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is lent: after a
+//! statement that commits, the same error would be an unknown outcome.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    fmt,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
 use futures::future::BoxFuture;
-use sqlx::{ConnectOptions as _, Connection, Executor, SqlSafeStr};
+use sqlx::{ConnectOptions as _, Connection};
 use tokio::{
-    runtime::Handle,
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
 
-use crate::errors::{commit_error, timed_out};
+use crate::errors::timed_out;
 
 /// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
 /// A connection that was not used for so long is closed: a server allows a hundred of them, for all instances.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+/// A connection that was used within this time gets no ping. So a busy pool sends few.
+const TRUSTED_FOR: Duration = Duration::from_millis(5);
+/// How long the answer to a ping may take. A firewall that has forgotten a connection sends none.
+const PING_MAX: Duration = Duration::from_millis(500);
+/// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no further connections.
+const REMEMBERED_FOR: Duration = Duration::from_secs(1);
+/// How long a makeshift connection is used.
+const MAKESHIFT_FOR: Duration = Duration::from_secs(1);
 
-/// A connection that runs statements: a name for its trait bounds.
-pub trait Runs: Connection + 'static {
-    fn run(&mut self, sql: impl SqlSafeStr + Send + 'static) -> BoxFuture<'_, sqlx::Result<()>>;
-}
-
-impl<C: Connection + 'static> Runs for C
-where
-    for<'c> &'c mut C: Executor<'c, Database = C::Database>,
-{
-    fn run(&mut self, sql: impl SqlSafeStr + Send + 'static) -> BoxFuture<'_, sqlx::Result<()>> {
-        Box::pin(async move { self.execute(sql).await.map(|_| ()) })
-    }
-}
-
-/// Connections with the same options.
-#[derive(Debug)]
+/// Connections to the same database.
 pub struct Pool<C: Connection> {
-    options: C::Options,
+    open: Box<dyn Fn() -> Opening<C> + Send + Sync>,
+    /// Whether the other end can close a connection.
+    is_remote: bool,
     connections_max: u32,
     free: Arc<Semaphore>,
-    idle: Mutex<Vec<(C, Instant)>>,
+    idle: Mutex<Vec<Idle<C>>>,
+    /// Whether the database has refused a write, and no trial has succeeded since.
+    has_refused: AtomicBool,
+}
+
+type Opening<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
+
+/// A new connection.
+pub(crate) struct Opened<C> {
+    pub(crate) connection: C,
+    /// Whether it must be replaced soon. A read-only session can remain one after its database accepts writes again.
+    pub(crate) is_makeshift: bool,
+}
+
+struct Idle<C> {
+    connection: C,
+    since: Instant,
+    expires: Option<Instant>,
 }
 
 /// A connection. Dropped, it is closed: what it was doing is not known.
 #[derive(Debug)]
 pub struct Lent<C: Connection> {
     connection: C,
+    expires: Option<Instant>,
     pool: Arc<Pool<C>>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl<C: Connection> Pool<C> {
-    pub(crate) fn new(options: C::Options, connections_max: u32) -> Arc<Self> {
-        let free = Arc::new(Semaphore::new(connections_max as usize));
-        Arc::new(Self { options, connections_max, free, idle: Mutex::default() })
+    /// Creates a pool for a file.
+    pub(crate) fn local(options: C::Options, connections_max: u32) -> Arc<Self>
+    where
+        C: 'static,
+    {
+        Self::new(connections_max, false, move || {
+            let options = options.clone();
+            Box::pin(async move { Ok(Opened { connection: options.connect().await?, is_makeshift: false }) })
+        })
+    }
+
+    /// Creates a pool for a server.
+    pub(crate) fn remote(
+        connections_max: u32,
+        open: impl Fn() -> Opening<C> + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        Self::new(connections_max, true, open)
+    }
+
+    fn new(
+        connections_max: u32,
+        is_remote: bool,
+        open: impl Fn() -> Opening<C> + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        let (open, free) = (Box::new(open), Arc::new(Semaphore::new(connections_max as usize)));
+        Arc::new(Self {
+            open,
+            is_remote,
+            connections_max,
+            free,
+            idle: Mutex::default(),
+            has_refused: false.into(),
+        })
     }
 
     /// Waits for a connection that is free, or opens one.
     pub async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
-        let idle = self.idle().pop();
-        let connection = match idle {
-            Some((connection, _)) => connection,
+        let (connection, expires) = match self.take_idle().await {
+            Some(Idle { connection, expires, .. }) => (connection, expires),
             None => {
-                timeout(WAIT_MAX, self.options.connect()).await.map_err(|_| sqlx::Error::PoolTimedOut)??
+                let opened =
+                    timeout(WAIT_MAX, (self.open)()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
+                (opened.connection, opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR))
             }
         };
-        Ok(Lent { connection, pool: self.clone(), _permit: permit })
+        Ok(Lent { connection, expires, pool: self.clone(), _permit: permit })
     }
 
-    /// Begins a transaction with these statements (`begin; …`).
-    pub(crate) async fn begin(
-        self: &Arc<Self>,
-        sql: impl SqlSafeStr + Send + 'static,
-    ) -> sqlx::Result<Work<C>>
-    where
-        C: Runs,
-    {
-        let mut work = Work::new(self.lend().await?);
-        work.connection().run(sql).await?;
-        Ok(work)
+    /// Returns the connection that was used last, if it is still open. If it is not, the older ones are not either.
+    async fn take_idle(&self) -> Option<Idle<C>> {
+        let mut idle = self.idle().pop()?;
+        let idle_for = idle.since.elapsed();
+        let is_usable = match idle.expires {
+            Some(expires) if expires <= Instant::now() => false,
+            _ if !self.is_remote || idle_for < TRUSTED_FOR => true,
+            _ => match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
+                Ok(answer) => answer.is_ok(),
+                Err(_) => idle_for < REMEMBERED_FOR,
+            },
+        };
+        if !is_usable {
+            self.close_idle();
+        }
+        is_usable.then_some(idle)
     }
 
     /// Waits for the connections that are lent, and closes all.
@@ -93,13 +148,32 @@ impl<C: Connection> Pool<C> {
         self.free.close();
         drop(all);
         let idle = std::mem::take(&mut *self.idle());
-        for (connection, _) in idle {
+        for Idle { connection, .. } in idle {
             _ = connection.close().await;
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(C, Instant)>> {
+    pub(crate) fn close_idle(&self) {
+        self.idle().clear();
+    }
+
+    pub(crate) fn has_refused(&self) -> bool {
+        self.has_refused.load(Relaxed)
+    }
+
+    /// Returns the value before.
+    pub(crate) fn set_refused(&self, has_refused: bool) -> bool {
+        self.has_refused.swap(has_refused, Relaxed)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Idle<C>>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<C: Connection> fmt::Debug for Pool<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pool").field("connections_max", &self.connections_max).finish_non_exhaustive()
     }
 }
 
@@ -113,55 +187,9 @@ impl<C: Connection> Lent<C> {
     /// server that restarts has closed them, too.
     pub fn end(self, succeeded: bool) {
         let mut idle = self.pool.idle();
-        idle.retain(|(_, since)| succeeded && since.elapsed() < IDLE_MAX);
+        idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
         if succeeded {
-            idle.push((self.connection, Instant::now()));
-        }
-    }
-}
-
-/// A connection with work in progress. Dropped, the work is rolled back in the background.
-#[derive(Debug)]
-pub struct Work<C: Runs> {
-    /// `None` after its end.
-    lent: Option<Lent<C>>,
-}
-
-impl<C: Runs> Work<C> {
-    pub(crate) fn new(lent: Lent<C>) -> Self {
-        Self { lent: Some(lent) }
-    }
-
-    pub fn connection(&mut self) -> &mut C {
-        self.lent.as_mut().expect("a transaction that has not ended").connection()
-    }
-
-    /// Commits or rolls back a transaction.
-    pub(crate) async fn end(mut self, commit: bool) -> sqlx::Result<()> {
-        let ended = match commit {
-            true => __in_time(self.connection().run("commit")).await.map_err(commit_error),
-            false => __in_time(self.connection().run("rollback")).await,
-        };
-        self.done(ended.is_ok());
-        ended
-    }
-
-    /// Returns the connection after work that has no transaction, or has ended it.
-    pub(crate) fn done(mut self, succeeded: bool) {
-        if let Some(lent) = self.lent.take() {
-            lent.end(succeeded);
-        }
-    }
-}
-
-impl<C: Runs> Drop for Work<C> {
-    fn drop(&mut self) {
-        if let (Some(mut lent), Ok(runtime)) = (self.lent.take(), Handle::try_current()) {
-            // Also after a single statement: its caller may have been dropped before it was answered.
-            runtime.spawn(async move {
-                let ended = __in_time(lent.connection().run("rollback")).await;
-                lent.end(ended.is_ok());
-            });
+            idle.push(Idle { connection: self.connection, since: Instant::now(), expires: self.expires });
         }
     }
 }

@@ -10,7 +10,7 @@ use sqlx::{
     sqlite::{SqliteQueryResult, SqliteRow, SqliteStatement, SqliteTypeInfo},
 };
 
-use crate::{pool::Work, writer::Writer};
+use crate::{work::Work, writer::Writer};
 
 /// A transaction of [`crate::Db::write`]. Queries go through [`crate::with_tx!`].
 ///

@@ -10,11 +10,7 @@ use sqlx::{
     sqlite::{SqliteArguments, SqliteQueryResult, SqliteRow},
 };
 
-use crate::{
-    batch::Batch,
-    errors::commit_error,
-    pool::{Pool, Work},
-};
+use crate::{batch::Batch, errors::commit_error, pool::Pool, work::Work};
 
 /// How often other tasks may run before a transaction begins. Its commit is worth a longer wait than a statement.
 const OTHERS_TURNS: usize = 8;

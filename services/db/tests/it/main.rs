@@ -1,9 +1,15 @@
 //! Both engines through the same code.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
+mod files;
 mod groups;
+mod outages;
+mod passwords;
+mod relay;
 mod servers;
+mod settings;
 mod support;
 mod together;
 mod transactions;
 mod types_and_errors;
+mod urls;

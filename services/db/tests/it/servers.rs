@@ -6,63 +6,67 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
-use testkit::{Program, TestDb, eventually, free_ports};
+use testkit::{Program, eventually, free_ports};
+use tokio::net::TcpStream;
 
-use crate::support::{MIGRATIONS, New, connect};
+use crate::support::{MIGRATIONS, New, address_of, ask, connect, refusal, run};
 
 const SOON: Duration = Duration::from_secs(30);
-
-/// Runs statements as the administrator. `{db}` is the name of the test's database.
-async fn administer(db: &TestDb, statements: &[&str]) {
-    administer_from("postgres", db, statements).await;
-}
-
-async fn administer_from(database: &str, db: &TestDb, statements: &[&str]) {
-    let (server, name) = db.url().rsplit_once('/').unwrap();
-    let mut admin = PgConnection::connect(&format!("{server}/{database}")).await.unwrap();
-    for statement in statements {
-        sqlx::raw_sql(AssertSqlSafe(statement.replace("{db}", name)))
-            .execute(&mut admin)
-            .await
-            .expect(statement);
-    }
-}
-
-async fn refusal(url: &str) -> String {
-    format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("it cannot be opened"))
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
     let Some(db) = testkit::own_postgres().await else { return };
     // The server makes its certificate itself, so that the files belong to its user.
     let certificate = "copy (select where false) to program \
-        'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout server.key -out server.crt'";
-    administer(&db, &[certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
-    let url = format!("{}?sslmode=require", db.url());
+        'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \
+        -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
+    db.administer(&[certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
+    let (plain, admin) = (db.url().to_owned(), format!("postgres://postgres@{}", address_of(&db)));
+    let url = format!("{plain}?sslmode=require");
     let db =
         eventually(SOON, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok()).await;
     const HAS_TLS: &str = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
     let has_tls: bool = with_reader!(db, c => sqlx::query_scalar(HAS_TLS).fetch_one(c).await).unwrap();
     assert!(has_tls);
+
+    // As in psql, a root certificate makes `require` check the server's certificate.
+    let other = tempfile::tempdir().unwrap();
+    let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout key -out root";
+    let mut openssl = std::process::Command::new("openssl");
+    assert!(openssl.args(request.split(' ')).current_dir(&other).output().unwrap().status.success());
+    let refusal = refusal(&format!("{url}&sslrootcert={}/root", other.path().display())).await;
+    assert!(refusal.contains("certificate"), "{refusal}");
+
+    let root = format!("{}/server.crt", ask(&admin, "show data_directory").await);
+    let own = other.path().join("own");
+    std::fs::copy(root, &own).unwrap();
+    for (host, mode, works) in [
+        ("localhost", "verify-full", true),
+        ("127.0.0.1", "verify-full", false),
+        ("127.0.0.1", "verify-ca", true),
+        ("127.0.0.1", "require", true),
+    ] {
+        let url = format!("{plain}?host={host}&sslmode={mode}&sslrootcert={}", own.display());
+        let opened = Db::connect(&url, MIGRATIONS).await;
+        assert_eq!(opened.is_ok(), works, "{host}, {mode}: {opened:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_role_without_createdb_learns_what_to_ask_for_and_then_works() {
     let Some(db) = testkit::own_postgres().await else { return };
-    administer(&db, &["create role modest login"]).await;
+    db.administer(&["create role modest login"]).await;
     let url = db.url().replace("postgres://postgres@", "modest:secret@");
     let refusal = refusal(&url).await;
     assert!(refusal.contains("CREATEDB") && !refusal.contains("secret"), "{refusal}");
-    administer(&db, &[refusal.split('`').nth(1).unwrap()]).await;
+    db.administer(&[refusal.split('`').nth(1).unwrap()]).await;
     New::of("ana", 1).insert(&connect(&url).await).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_in_latin1_says_why_it_refuses_a_name() {
     let Some(db) = testkit::postgres().await else { return };
-    administer(&db, &["create database {db} encoding 'LATIN1' locale 'C' template template0"]).await;
+    db.administer(&["create database {db} encoding 'LATIN1' locale 'C' template template0"]).await;
     let db = connect(db.url()).await;
     New::of("José", 1).insert(&db).await.unwrap();
     let problem = service_db::problem(&New::of("美咲", 2).insert(&db).await.unwrap_err());
@@ -70,24 +74,39 @@ async fn a_database_in_latin1_says_why_it_refuses_a_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pgbouncer_is_named_as_the_cause() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(1)[0]);
-    let (settings, is_root) = (dir.path().join("pgbouncer.ini"), dir.path().metadata().unwrap().uid() == 0);
-    // It refuses the client before it needs a server.
-    let text = format!(
-        "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n"
-    );
-    std::fs::write(&settings, text).unwrap();
-    let mut command = tokio::process::Command::new("/usr/sbin/pgbouncer");
-    command.args(is_root.then_some("--user=nobody")).arg(settings);
-    let Ok(_pooler) = Program::spawn("pgbouncer", command) else {
-        return testkit::skip("pgbouncer; apt-get install pgbouncer");
-    };
-    let url = format!("postgres://me@127.0.0.1:{port}/shop");
-    eventually(SOON, "a refusal that names it", async || {
-        refusal(&url).await.contains("PgBouncer").then_some(())
-    })
-    .await;
+async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
+    let Some(db) = testkit::postgres().await else { return };
+    db.administer(&["create database {db}"]).await;
+    let (server, name) = (address_of(&db), db.url().rsplit_once('/').unwrap().1);
+    for mode in ["session", "transaction"] {
+        for ignored in ["", "extra_float_digits", "options", "extra_float_digits,options"] {
+            let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(1)[0]);
+            let (file, is_root) =
+                (dir.path().join("pgbouncer.ini"), dir.path().metadata().unwrap().uid() == 0);
+            let settings = format!(
+                "[databases]\n{name} = host={} port={} user=postgres\n\
+                 [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n\
+                 pool_mode = {mode}\nignore_startup_parameters = {ignored}\n",
+                server.ip(),
+                server.port()
+            );
+            std::fs::write(&file, settings).unwrap();
+            let mut command = tokio::process::Command::new("/usr/sbin/pgbouncer");
+            command.args(is_root.then_some("--user=nobody")).arg(file);
+            let Ok(_pooler) = Program::spawn("pgbouncer", command) else {
+                return testkit::skip("pgbouncer; apt-get install pgbouncer");
+            };
+            eventually(SOON, "PgBouncer", async || TcpStream::connect(("127.0.0.1", port)).await.ok()).await;
+            for database in [name, "not_listed"] {
+                let url = format!("postgres://postgres@127.0.0.1:{port}/{database}");
+                let checked = format!("{:#}", Db::check(&url, MIGRATIONS).await.unwrap_err());
+                for refusal in [checked, refusal(&url).await] {
+                    assert!(refusal.contains("PgBouncer"), "{mode}, {ignored:?}: {refusal}");
+                }
+            }
+        }
+    }
+    assert_eq!(ask(db.url(), "select count(*)::text from pg_tables where schemaname = 'public'").await, "0");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -99,9 +118,10 @@ async fn a_database_that_is_created_on_a_latin1_server_stores_any_name() {
         "drop database template1",
         "create database template1 encoding 'LATIN1' template template0",
     ];
-    administer(&db, &template).await;
-    administer_from("template1", &db, &["drop database postgres with (force)", "create database postgres"])
-        .await;
+    db.administer(&template).await;
+    let template1 = format!("{}/template1", db.url().rsplit_once('/').unwrap().0);
+    run(&template1, "drop database postgres with (force)").await;
+    run(&template1, "create database postgres").await;
     New::of("美咲", 1).insert(&connect(db.url()).await).await.unwrap();
 }
 

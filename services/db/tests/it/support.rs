@@ -1,7 +1,10 @@
 //! A table of accounts, and the queries on it, each written once.
 
+use std::net::{SocketAddr, ToSocketAddrs as _};
+
 use service_db::{Db, Migrations, Tx, UniqueIndex, with_reader, with_tx};
-use sqlx::migrate::Migrator;
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
+use testkit::TestDb;
 use uuid::Uuid;
 
 static SQLITE: Migrator = sqlx::migrate!("tests/it/migrations/sqlite");
@@ -14,6 +17,29 @@ pub(crate) const ONE_ID: UniqueIndex = UniqueIndex { name: "account_pkey", colum
 
 pub(crate) async fn connect(url: &str) -> Db {
     Db::connect(url, MIGRATIONS).await.unwrap()
+}
+
+/// Returns why a database cannot be opened.
+pub(crate) async fn refusal(url: &str) -> String {
+    format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("it cannot be opened"))
+}
+
+/// Runs statements on PostgreSQL, without the settings of a [`Db`].
+pub(crate) async fn run(url: &str, sql: &str) {
+    let mut connection = PgConnection::connect(url).await.unwrap();
+    sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(&mut connection).await.expect(sql);
+}
+
+/// Like [`run`], for a query that returns one text.
+pub(crate) async fn ask(url: &str, sql: &'static str) -> String {
+    let mut connection = PgConnection::connect(url).await.unwrap();
+    sqlx::query_scalar(sql).fetch_one(&mut connection).await.expect(sql)
+}
+
+/// Returns the address of a PostgreSQL server.
+pub(crate) fn address_of(db: &TestDb) -> SocketAddr {
+    let options: sqlx::postgres::PgConnectOptions = db.url().parse().unwrap();
+    (options.get_host(), options.get_port()).to_socket_addrs().unwrap().next().unwrap()
 }
 
 /// An account to be opened.

@@ -1,6 +1,6 @@
 //! The same Rust values go in and come out, and the same errors are recognised.
 
-use service_db::{Db, is_retryable, with_reader};
+use service_db::{Db, is_retryable, problem, with_reader, with_writer};
 use sqlx::types::{
     Json,
     chrono::{DateTime, Utc},
@@ -47,4 +47,32 @@ testkit::for_each_engine! {
 async fn an_unknown_kind_of_url_is_refused_without_its_password() {
     let error = Db::connect("mysql://me:secret@h/x", MIGRATIONS).await.unwrap_err().to_string();
     assert!(error.contains("sqlite:// or postgres://") && !error.contains("secret"), "{error}");
+}
+
+/// The server raises a code of each class in the manual's appendix A, in a statement that commits by itself.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_class_of_sqlstate_has_its_answer() {
+    const ANSWERS: [(&str, &str); 3] = [
+        (
+            "database-busy",
+            "25006 25P03 28000 28P01 3D000 40000 40001 40P01 42501 53000 53100 53200 53300 53400 55006 55P03 \
+             57014 57P05 72000",
+        ),
+        ("outcome-unknown", "08000 08006 08007 08P01 40003 57000 57P01 57P02 57P04 58000 58030 F0000 XX000"),
+        (
+            "internal",
+            "03000 09000 0A000 0B000 0F000 0L000 0P000 0Z000 20000 21000 22012 23514 24000 25001 25P02 26000 \
+             27000 2B000 2D000 2F000 34000 38000 39000 3B000 3F000 40002 42P01 44000 54000 55000 HV000 P0001",
+        ),
+    ];
+    let Some(database) = testkit::postgres().await else { return };
+    let db = &connect(database.url()).await;
+    let cases = ANSWERS.iter().flat_map(|(slug, codes)| codes.split(' ').map(move |code| (*slug, code)));
+    let wrong = futures::future::join_all(cases.map(async |(slug, code)| {
+        let raise = || sqlx::AssertSqlSafe(format!("do $$ begin raise sqlstate '{code}'; end $$"));
+        let error = with_writer!(db, c => sqlx::query(raise()).execute(c).await.map(drop)).unwrap_err();
+        let answer = problem(&error).slug.clone();
+        (answer != slug).then(|| format!("{code}: {answer}, not {slug}"))
+    }));
+    assert_eq!(wrong.await.into_iter().flatten().collect::<Vec<_>>(), [""; 0]);
 }

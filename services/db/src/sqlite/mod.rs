@@ -8,6 +8,9 @@
 //!
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
+mod path;
+mod room;
+
 use std::{
     collections::BTreeMap,
     os::unix::fs::MetadataExt as _,
@@ -16,14 +19,16 @@ use std::{
     time::Duration,
 };
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use sqlx::{
     ConnectOptions as _, Connection as _, SqliteConnection,
     migrate::Migrator,
     sqlite::{SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous},
 };
 
-use crate::{migrate, pool::Pool, tx::SqliteTx, writer::Writer};
+pub use self::path::sqlite_url;
+use self::path::{has_unused_query, path_of, uri_of, with_suffix};
+use crate::{errors::cannot_write, migrate, pool::Pool, tx::SqliteTx, writer::Writer};
 
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,10 +36,14 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 const ROWS_AHEAD: usize = 4096;
 /// Each connection is a thread.
 const READERS_MAX: u32 = 4;
+/// SQLite opens no file with a longer absolute path.
+const PATH_LEN_MAX: usize = 504;
 
 /// One instance's access to a file.
 #[derive(Debug)]
 pub struct SqliteDb {
+    /// Absolute.
+    path: PathBuf,
     readers: Arc<Pool<SqliteConnection>>,
     /// `None` once closed.
     writer: Mutex<Option<Arc<Writer>>>,
@@ -42,12 +51,15 @@ pub struct SqliteDb {
 
 impl SqliteDb {
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
-        let path = path_of(url);
-        if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+        let path = absolute_path_of(url)?;
+        if has_unused_query(url) {
+            tracing::warn!(file = %path.display(), "the query of a SQLite URL has no effect");
+        }
+        if let Some(parent) = path.parent() {
             std::fs::create_dir_all(parent).with_context(|| format!("cannot make {}", parent.display()))?;
         }
         let options = SqliteConnectOptions::new()
-            .filename(&path)
+            .filename(uri_of(&path))
             .create_if_missing(true)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
@@ -64,18 +76,20 @@ impl SqliteDb {
 
         let writer = writer_of(&path, options.clone())?;
         // Not `read_only`: such a connection cannot recover a log that a killed process left behind.
-        let readers = Pool::new(options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD), READERS_MAX);
-        Ok(Self { readers, writer: Mutex::new(Some(writer)) })
+        let readers =
+            Pool::local(options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD), READERS_MAX);
+        Ok(Self { path, readers, writer: Mutex::new(Some(writer)) })
     }
 
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
-        let path = path_of(url);
+        let path = absolute_path_of(url)?;
         // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file then.
-        if !path.exists() || Path::new(&format!("{}-journal", path.display())).exists() {
+        if !path.exists() || with_suffix(&path, "-journal").exists() {
             return Ok(());
         }
         let _lock = lock_for_migration(&path).await?;
-        let mut connection = SqliteConnectOptions::new().filename(&path).read_only(true).connect().await?;
+        let mut connection =
+            SqliteConnectOptions::new().filename(uri_of(&path)).read_only(true).connect().await?;
         let history = sqlx::query("select 1 from sqlite_schema where name = $1").bind(migrate::HISTORY);
         if history.fetch_optional(&mut connection).await?.is_some() {
             migrate::missing(&mut connection, migrator).await?;
@@ -99,6 +113,28 @@ impl SqliteDb {
         })
     }
 
+    /// Checks that the file can be read, and that its disk has room.
+    pub(crate) async fn ping(&self) -> sqlx::Result<()> {
+        crate::__read!(self, c => sqlx::query("select 1").execute(c).await)?;
+        let writer = self.writer().as_ref().ok_or(sqlx::Error::PoolClosed)?.connection.clone();
+        let (path, has_refused) = (self.path.clone(), writer.has_refused());
+        let checked = tokio::task::spawn_blocking(move || room::check(&path, has_refused)).await;
+        checked
+            .map_err(|_| sqlx::Error::WorkerCrashed)?
+            .map_err(|error| cannot_write(format!("its disk accepts no more data: {error}")))?;
+        if has_refused {
+            writer.set_refused(false);
+        }
+        Ok(())
+    }
+
+    /// Notes that a write was refused, for all instances of this process.
+    pub(crate) fn note_refusal(&self) {
+        if let Some(writer) = self.writer().as_ref() {
+            writer.connection.set_refused(true);
+        }
+    }
+
     pub(crate) async fn close(&self) {
         self.readers.close().await;
         let Some(writer) = self.writer().take() else { return };
@@ -115,18 +151,25 @@ impl SqliteDb {
     }
 }
 
-/// `sqlite://a/b.db?mode=rwc` → `a/b.db`.
-fn path_of(url: &str) -> PathBuf {
-    let rest = url.strip_prefix("sqlite:").unwrap_or(url);
-    let rest = rest.strip_prefix("//").unwrap_or(rest);
-    PathBuf::from(rest.split('?').next().unwrap_or(rest))
+fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
+    let path = path_of(url);
+    ensure!(
+        !["", ":memory:"].map(Path::new).contains(&path.as_path()),
+        "a SQLite database must be a file, as in sqlite://data/shop.db"
+    );
+    let path = std::path::absolute(path)?;
+    // SQLite follows symbolic links.
+    let real = path.parent().and_then(|folder| Some(folder.canonicalize().ok()?.join(path.file_name()?)));
+    ensure!(
+        real.as_ref().unwrap_or(&path).as_os_str().len() <= PATH_LEN_MAX,
+        "SQLite opens no file whose absolute path is longer than {PATH_LEN_MAX} bytes; use another folder"
+    );
+    Ok(path)
 }
 
 /// Waits until only this process may migrate `path`. The lock ends when the file is closed.
 async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".migrate.lock");
-    let name = PathBuf::from(name);
+    let name = with_suffix(path, ".migrate.lock");
     tokio::task::spawn_blocking(move || {
         let file = std::fs::File::create(&name).with_context(|| format!("cannot make {}", name.display()))?;
         file.lock().with_context(|| format!("cannot lock {}", name.display()))?;
@@ -148,19 +191,7 @@ fn writer_of(path: &Path, options: SqliteConnectOptions) -> anyhow::Result<Arc<W
     if let Some(writer) = writers.get(&file).and_then(Weak::upgrade) {
         return Ok(writer);
     }
-    let writer = Arc::new(Writer::start(Pool::new(options, 1)));
+    let writer = Arc::new(Writer::start(Pool::local(options, 1)));
     writers.insert(file, Arc::downgrade(&writer));
     Ok(writer)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::path_of;
-
-    #[test]
-    fn a_url_names_a_relative_or_an_absolute_file() {
-        assert_eq!(path_of("sqlite://data/a.db").to_str(), Some("data/a.db"));
-        assert_eq!(path_of("sqlite:///var/a.db").to_str(), Some("/var/a.db"));
-        assert_eq!(path_of("sqlite:a.db?mode=rwc").to_str(), Some("a.db"));
-    }
 }

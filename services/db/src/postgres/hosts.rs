@@ -1,0 +1,168 @@
+//! [`Hosts`]: the servers of one URL, and how a connection to the right one is opened.
+//!
+//! The right one is the first that accepts writes, also for reads: a standby would answer with older data.
+
+use std::{
+    fmt, io,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+
+use sqlx::{ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
+use tokio::time::timeout;
+
+use super::{
+    code_of,
+    parameters::Parameters,
+    settings::{self, Session},
+};
+use crate::{
+    errors::{READ_ONLY, cannot_write},
+    pool::{Opened, WAIT_MAX},
+};
+
+/// PgBouncer sends all its own errors with this code.
+const PROTOCOL_VIOLATION: &str = "08P01";
+const INVALID_CATALOG_NAME: &str = "3D000";
+
+const NO_POOLER: &str = "a connection pooler such as PgBouncer does not pass on the settings that the shop needs; \
+    use the port of PostgreSQL itself";
+
+/// The same database on one or more hosts.
+pub(super) struct Hosts {
+    options: Vec<PgConnectOptions>,
+    /// How long one host may take.
+    connect_max: Duration,
+    /// The host that is tried first. So a host that does not answer delays one connection, and not each.
+    first: AtomicUsize,
+}
+
+/// Why each host cannot be used, in the order of the URL.
+#[derive(Debug)]
+pub(super) struct NotConnected(Vec<Cause>);
+
+#[derive(Debug)]
+enum Cause {
+    Failed(sqlx::Error),
+    NoAnswer(Duration),
+    ReadOnly,
+    Pooler,
+}
+
+impl Hosts {
+    pub(super) fn new(parameters: &Parameters) -> anyhow::Result<Self> {
+        let options = parameters.hosts()?;
+        let connect_max = parameters.connect_timeout()?.unwrap_or(WAIT_MAX / options.len() as u32);
+        Ok(Self { options, connect_max, first: AtomicUsize::new(0) })
+    }
+
+    /// The options that all hosts share.
+    pub(super) fn options(&self) -> &PgConnectOptions {
+        &self.options[0]
+    }
+
+    /// Returns the same hosts with other options.
+    pub(super) fn with(&self, change: impl Fn(PgConnectOptions) -> PgConnectOptions) -> Self {
+        let options = self.options.iter().cloned().map(change).collect();
+        Self { options, connect_max: self.connect_max, first: self.first.load(Relaxed).into() }
+    }
+
+    /// Connects to a host that accepts writes.
+    pub(super) async fn connect(&self) -> Result<PgConnection, NotConnected> {
+        Ok(self.open(false).await?.connection)
+    }
+
+    /// With `only_reads`, a single host need not accept writes.
+    pub(super) async fn open(&self, only_reads: bool) -> Result<Opened<PgConnection>, NotConnected> {
+        let (first, count, mut causes) = (self.first.load(Relaxed), self.options.len(), Vec::new());
+        for at in (first..count).chain(0..first) {
+            let mut attempt = Attempt { first: &self.first, next: (at + 1) % count };
+            causes.push(match timeout(self.connect_max, start_session(&self.options[at])).await {
+                Ok(Ok((connection, Session::Writable))) => {
+                    attempt.next = at;
+                    return Ok(Opened { connection, is_makeshift: false });
+                }
+                Ok(Ok((connection, Session::ReadOnly))) if only_reads && count == 1 => {
+                    return Ok(Opened { connection, is_makeshift: true });
+                }
+                Ok(Ok((connection, session))) => {
+                    _ = timeout(self.connect_max, connection.close()).await;
+                    if session == Session::ReadOnly { Cause::ReadOnly } else { Cause::Pooler }
+                }
+                Ok(Err(error)) => Cause::Failed(error),
+                Err(_) => Cause::NoAnswer(self.connect_max),
+            });
+        }
+        causes.rotate_right(first);
+        Err(NotConnected(causes))
+    }
+}
+
+/// Notes the host to try next, also if the caller stops waiting.
+struct Attempt<'a> {
+    first: &'a AtomicUsize,
+    next: usize,
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        self.first.store(self.next, Relaxed);
+    }
+}
+
+async fn start_session(options: &PgConnectOptions) -> sqlx::Result<(PgConnection, Session)> {
+    let mut connection = options.connect().await?;
+    let session = settings::prepare(&mut connection).await?;
+    Ok((connection, session))
+}
+
+impl NotConnected {
+    /// Whether a host answers, and does not have the database.
+    pub(super) fn is_database_missing(&self) -> bool {
+        self.0.iter().any(
+            |cause| matches!(cause, Cause::Failed(error) if code_of(error).as_deref() == Some(INVALID_CATALOG_NAME)),
+        )
+    }
+}
+
+/// Whatever the cause is, no statement was sent.
+impl From<NotConnected> for sqlx::Error {
+    fn from(error: NotConnected) -> Self {
+        match error.0.iter().any(|cause| matches!(cause, Cause::ReadOnly)) {
+            true => cannot_write(error),
+            false => io::Error::other(error).into(),
+        }
+    }
+}
+
+impl std::error::Error for NotConnected {}
+
+impl fmt::Display for NotConnected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let [cause] = self.0.as_slice() {
+            return write!(f, "cannot connect: {cause}");
+        }
+        f.write_str("cannot connect")?;
+        (1..).zip(&self.0).try_for_each(|(number, cause)| write!(f, "; host {number}: {cause}"))
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed(error) if code_of(error).as_deref() == Some(PROTOCOL_VIOLATION) => {
+                write!(f, "{error}; {NO_POOLER}")
+            }
+            // The driver's message would show the character.
+            Self::Failed(sqlx::Error::Configuration(why))
+                if why.to_string().contains("saslprep password") =>
+            {
+                f.write_str("the password has a character that SASLprep (RFC 4013) does not allow")
+            }
+            Self::Failed(error) => error.fmt(f),
+            Self::NoAnswer(limit) => write!(f, "the server did not answer within {limit:.0?}"),
+            Self::ReadOnly => f.write_str(READ_ONLY),
+            Self::Pooler => f.write_str(NO_POOLER),
+        }
+    }
+}

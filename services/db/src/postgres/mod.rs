@@ -1,0 +1,162 @@
+//! PostgreSQL: a database for each service on one server.
+//!
+//! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait for one row would
+//! otherwise delay every read. So a shop needs 42, and a load test fits beside it into PostgreSQL's default of 100.
+//!
+//! From a URL to a connection: `url.rs` reads it, `parameters.rs` interprets it, `hosts.rs` finds the server that accepts
+//! writes, and `settings.rs` prepares the session.
+
+mod create;
+mod hosts;
+mod parameters;
+mod settings;
+mod tls;
+mod url;
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
+
+pub use self::url::per_service_url;
+use self::{hosts::Hosts, parameters::Parameters};
+use crate::{
+    errors::{READ_ONLY, cannot_write},
+    migrate,
+    pool::{__in_time, Pool},
+    work::Runs as _,
+};
+
+/// Connections for writes.
+const WRITERS_MAX: u32 = 4;
+/// Connections for reads and health.
+const READERS_MAX: u32 = 2;
+/// PostgreSQL cuts a longer name.
+const NAME_LEN_MAX: usize = 63;
+
+/// The two pools of one database.
+#[derive(Debug)]
+pub struct PostgresDb {
+    writers: Arc<Pool<PgConnection>>,
+    readers: Arc<Pool<PgConnection>>,
+}
+
+impl PostgresDb {
+    pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
+        let parameters = Parameters::of(url)?;
+        let hosts = Hosts::new(&parameters)?;
+        for parameter in parameters.unused() {
+            tracing::warn!(parameter, "this parameter of the database URL has no effect");
+        }
+        for setting in settings::replaced(hosts.options()) {
+            tracing::warn!(
+                setting,
+                "the shop chooses this setting itself, whatever the URL or PGOPTIONS says"
+            );
+        }
+        let hosts = hosts.with(|options| options.options(settings::ALWAYS));
+
+        let mut migrating = create::connect(&hosts).await?;
+        settings::warn_of_server(&mut migrating).await?;
+        let schema = use_schema(&mut migrating).await?;
+        // Instances that start together wait for the one that migrates, however long that takes.
+        migrating.run("set lock_timeout = 0").await?;
+        explain_long_name(migrate::run(&mut migrating, migrator).await, &hosts)?;
+        migrating.close().await?;
+
+        let hosts = Arc::new(
+            hosts.with(|options| options.options(settings::USE_INDEXES).options([("search_path", &schema)])),
+        );
+        let pool = |connections_max, only_reads| {
+            let hosts = hosts.clone();
+            Pool::remote(connections_max, move || {
+                let hosts = hosts.clone();
+                Box::pin(async move { Ok(hosts.open(only_reads).await?) })
+            })
+        };
+        Ok(Self { writers: pool(WRITERS_MAX, false), readers: pool(READERS_MAX, true) })
+    }
+
+    pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
+        let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+        let mut connection = match hosts.connect().await {
+            Err(error) if error.is_database_missing() => return Ok(()),
+            connected => connected?,
+        };
+        use_schema(&mut connection).await?;
+        let history = sqlx::query("select 1 where to_regclass($1) is not null").bind(migrate::HISTORY);
+        if history.fetch_optional(&mut connection).await?.is_some() {
+            explain_long_name(migrate::missing(&mut connection, migrator).await, &hosts)?;
+        }
+        Ok(connection.close().await?)
+    }
+
+    /// Connections for reads.
+    pub fn readers(&self) -> &Arc<Pool<PgConnection>> {
+        &self.readers
+    }
+
+    /// Connections for writes.
+    pub(crate) fn writers(&self) -> &Arc<Pool<PgConnection>> {
+        &self.writers
+    }
+
+    /// Checks that the server accepts writes. That is one query, unless a write was refused.
+    pub(crate) async fn ping(&self) -> sqlx::Result<()> {
+        const IS_READ_ONLY: &str = "select current_setting('transaction_read_only') = 'on'";
+        /// Needs room on the disk, and leaves nothing.
+        const TRIAL: &str =
+            "begin; create table last_ticket_trial as select generate_series(1, 1000); rollback";
+
+        if crate::__read!(self, c => sqlx::query_scalar(IS_READ_ONLY).fetch_one(c).await)? {
+            // Older sessions may still write. They would sell in a service that is not ready.
+            self.writers.close_idle();
+            return Err(cannot_write(READ_ONLY));
+        }
+        if self.writers.has_refused() {
+            let mut lent = self.writers.lend().await?;
+            let tried = __in_time(lent.connection().run(TRIAL)).await;
+            lent.end(tried.is_ok());
+            tried?;
+            self.writers.set_refused(false);
+        }
+        Ok(())
+    }
+
+    /// Notes that the server has refused a write. The sessions that are open may have older settings than new ones.
+    pub(crate) fn note_refusal(&self) {
+        if !self.writers.set_refused(true) {
+            self.writers.close_idle();
+            self.readers.close_idle();
+        }
+    }
+
+    pub(crate) async fn close(&self) {
+        self.readers.close().await;
+        self.writers.close().await;
+    }
+}
+
+pub(crate) fn is_readable(url: &str) -> bool {
+    url::keywords(url).is_ok()
+}
+
+/// Limits the `search_path` of this session to the schema of the service, and returns that.
+async fn use_schema(connection: &mut PgConnection) -> anyhow::Result<String> {
+    let schema = settings::schema(connection).await?;
+    connection.run(AssertSqlSafe(format!("set search_path = {schema}"))).await?;
+    Ok(schema)
+}
+
+/// With a long prefix, all services get the same database.
+fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &Hosts) -> anyhow::Result<T> {
+    match hosts.options().get_database().unwrap_or_default().len() > NAME_LEN_MAX {
+        true => result
+            .context(format!("PostgreSQL uses only the first {NAME_LEN_MAX} bytes of this database's name")),
+        false => result,
+    }
+}
+
+fn code_of(error: &sqlx::Error) -> Option<String> {
+    Some(error.as_database_error()?.code()?.into_owned())
+}

@@ -1,0 +1,216 @@
+//! Turns the keywords of a URL, and the `PG…` variables, into the options of a connection to each host.
+//!
+//! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS) has its effect, or is
+//! refused. Only those that tune a connection are accepted with a warning.
+
+use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use service_kit::input::without_password;
+use sqlx::{ConnectOptions as _, postgres::PgConnectOptions};
+use tracing::subscriber::{NoSubscriber, with_default};
+
+use self::Support::{Only, Used, Warned};
+use super::{tls::Tls, url};
+
+const DEFAULT_PORT: u16 = 5432;
+
+#[derive(Clone, Copy)]
+enum Support {
+    Used,
+    /// Has no effect, and changes neither the server nor the security of a connection.
+    Warned,
+    /// Other values ask for something that the driver cannot do, or for a server on which the shop cannot write.
+    Only(&'static [&'static str]),
+}
+
+/// Each keyword with the variable that stands in for it.
+const KEYWORDS: &[(&str, &str, Support)] = &[
+    ("host", "PGHOST", Used),
+    ("hostaddr", "PGHOSTADDR", Used),
+    ("port", "PGPORT", Used),
+    ("dbname", "PGDATABASE", Used),
+    ("user", "PGUSER", Used),
+    ("password", "PGPASSWORD", Used),
+    ("connect_timeout", "PGCONNECT_TIMEOUT", Used),
+    // sqlx reads PGOPTIONS.
+    ("options", "", Used),
+    ("application_name", "PGAPPNAME", Used),
+    ("fallback_application_name", "", Used),
+    ("sslmode", "PGSSLMODE", Used),
+    ("sslrootcert", "PGSSLROOTCERT", Used),
+    ("sslcert", "PGSSLCERT", Used),
+    ("sslkey", "PGSSLKEY", Used),
+    ("statement-cache-capacity", "", Used),
+    ("client_encoding", "", Warned),
+    ("keepalives", "", Warned),
+    ("keepalives_idle", "", Warned),
+    ("keepalives_interval", "", Warned),
+    ("keepalives_count", "", Warned),
+    ("tcp_user_timeout", "", Warned),
+    ("load_balance_hosts", "PGLOADBALANCEHOSTS", Warned),
+    ("sslcompression", "", Warned),
+    ("sslsni", "", Warned),
+    ("sslnegotiation", "", Warned),
+    ("krbsrvname", "", Warned),
+    ("gsslib", "", Warned),
+    ("gssdelegation", "", Warned),
+    ("target_session_attrs", "PGTARGETSESSIONATTRS", Only(&["any", "read-write", "primary"])),
+    ("channel_binding", "PGCHANNELBINDING", Only(&["disable", "prefer"])),
+    ("gssencmode", "PGGSSENCMODE", Only(&["disable", "prefer"])),
+    ("replication", "", Only(&["false", "off", "no", "0"])),
+    ("sslcertmode", "PGSSLCERTMODE", Only(&["allow"])),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", Only(&["TLSv1", "TLSv1.1", "TLSv1.2"])),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION", Only(&["TLSv1.3"])),
+    ("sslcrl", "PGSSLCRL", Only(&[])),
+    ("sslcrldir", "PGSSLCRLDIR", Only(&[])),
+    ("sslpassword", "", Only(&[])),
+    ("requirepeer", "PGREQUIREPEER", Only(&[])),
+    ("require_auth", "PGREQUIREAUTH", Only(&[])),
+    ("service", "PGSERVICE", Only(&[])),
+];
+
+/// The keywords that have a value.
+pub(super) struct Parameters(BTreeMap<&'static str, String>);
+
+impl Parameters {
+    pub(super) fn of(url: &str) -> anyhow::Result<Self> {
+        let mut values = BTreeMap::<_, String>::new();
+        for (key, value) in url::keywords(url)? {
+            let (key, value) = usual_spelling(&key, value);
+            ensure!(key != "passfile", "the parameter passfile is not supported; set PGPASSFILE instead");
+            let Some(&(key, ..)) = KEYWORDS.iter().find(|(known, ..)| *known == key) else {
+                let is_shown = without_password(url).contains(&format!("{key}="));
+                let name = if is_shown { key } else { "after its password; there, write & as %26" };
+                bail!("the URL has an unknown parameter {name}");
+            };
+            match values.get_mut(key) {
+                Some(earlier) if key == "options" => *earlier += &format!(" {value}"),
+                _ => _ = values.insert(key, value),
+            }
+        }
+        values.retain(|_, value| !value.is_empty());
+        for &(key, variable, support) in KEYWORDS {
+            let name = if values.contains_key(key) { key } else { variable };
+            let Some(value) = values.remove(key).or_else(|| read(variable)) else { continue };
+            match support {
+                Only([]) => bail!("{name} is not supported; remove it"),
+                Only(allowed) if !allowed.contains(&value.as_str()) => {
+                    bail!("this value of {name} is not supported; use {}", allowed.join(" or "))
+                }
+                _ => _ = values.insert(key, value),
+            }
+        }
+        Ok(Self(values))
+    }
+
+    /// Returns the keywords that have no effect.
+    pub(super) fn unused(&self) -> Vec<&'static str> {
+        let unused =
+            KEYWORDS.iter().filter(|(key, _, support)| matches!(support, Warned) && self.get(key).is_some());
+        let mut unused: Vec<_> = unused.map(|(key, ..)| *key).collect();
+        let verifies = self.tls().is_ok_and(|tls| tls.checks_certificate());
+        unused.extend(self.get("sslrootcert").filter(|_| !verifies).map(|_| "sslrootcert"));
+        unused
+    }
+
+    /// Returns how long one host may take. For psql, 0 or less means no limit, and 1 means 2.
+    pub(super) fn connect_timeout(&self) -> anyhow::Result<Option<Duration>> {
+        let seconds = self.get("connect_timeout").unwrap_or("0").trim().parse::<i32>();
+        let seconds = seconds.ok().context("connect_timeout must be a number of seconds")?;
+        Ok((seconds > 0).then(|| Duration::from_secs(seconds.max(2).unsigned_abs().into())))
+    }
+
+    /// Returns the options for each host, in their order.
+    pub(super) fn hosts(&self) -> anyhow::Result<Vec<PgConnectOptions>> {
+        let list = |key| self.get(key).map_or(Vec::new(), |list| list.split(',').collect());
+        let (names, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
+        let count = names.len().max(addresses.len()).max(1);
+        ensure!([0, 1, count].contains(&ports.len()), "there must be one port, or as many ports as hosts");
+        ensure!(
+            names.is_empty() || addresses.is_empty() || names.len() == addresses.len(),
+            "host and hostaddr must have the same number of values"
+        );
+        let host = |at: usize| {
+            let port = match ports.get(at).or(ports.first()).map_or("", |port| port.trim()) {
+                "" => DEFAULT_PORT,
+                port => port.parse().ok().filter(|port| *port > 0).context("a port must be 1 to 65535")?,
+            };
+            let [name, address] = [&names, &addresses].map(|list| list.get(at).copied().unwrap_or_default());
+            self.options(&self.host(name, address, port)?, port)
+        };
+        (0..count).map(host).collect()
+    }
+
+    /// Returns the name, the address or the socket folder to connect to.
+    fn host(&self, name: &str, address: &str, port: u16) -> anyhow::Result<String> {
+        if !address.is_empty() {
+            ensure!(address.parse::<IpAddr>().is_ok(), "hostaddr must be an IP address");
+            ensure!(
+                name.is_empty() || name == address || !self.tls()?.checks_name(),
+                "sslmode=verify-full cannot check the name of a host that has a hostaddr; remove hostaddr"
+            );
+            return Ok(address.to_owned());
+        }
+        ensure!(
+            !name.starts_with('@'),
+            "an abstract socket is not supported; use the folder of a socket file"
+        );
+        let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
+        let local = || ["/var/run/postgresql", "/tmp"].into_iter().find(has_socket).unwrap_or("localhost");
+        Ok(if name.is_empty() { local() } else { name }.to_owned())
+    }
+
+    fn options(&self, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
+        let user = self.get("user").map_or_else(system_user, str::to_owned);
+        let others = ["password", "options", "statement-cache-capacity"];
+        let mut url = sqlx_core::Url::parse("postgres://")?;
+        url.query_pairs_mut()
+            .extend_pairs([("host", host), ("port", &port.to_string()), ("user", &user)])
+            .append_pair("dbname", self.get("dbname").unwrap_or(&user))
+            .extend_pairs(others.into_iter().filter_map(|key| Some((key, self.get(key)?))));
+        // Only this constructor looks for the host in the password file. It would log a line that it cannot read.
+        let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
+            .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
+        let name = self.get("application_name").or(self.get("fallback_application_name"));
+        let options = options.host(host).application_name(name.unwrap_or("last-ticket"));
+        self.tls()?.apply(options)
+    }
+
+    fn tls(&self) -> anyhow::Result<Tls<'_>> {
+        Tls::new(self.get("sslmode"), self.get("sslrootcert"), self.get("sslcert"), self.get("sslkey"))
+    }
+
+    fn get(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(String::as_str)
+    }
+}
+
+/// Translates the older keywords of libpq, and those of sqlx.
+fn usual_spelling(key: &str, value: String) -> (&str, String) {
+    if let Some(setting) = key.strip_prefix("options[").and_then(|rest| rest.strip_suffix(']')) {
+        return ("options", format!("-c {setting}={}", value.replace('\\', r"\\").replace(' ', r"\ ")));
+    }
+    match (key, value.as_str()) {
+        ("ssl", "true") | ("requiressl", "1") => ("sslmode", "require".to_owned()),
+        ("requiressl", _) => ("sslmode", "prefer".to_owned()),
+        ("ssl-mode", _) => ("sslmode", value),
+        ("ssl-root-cert" | "ssl-ca", _) => ("sslrootcert", value),
+        ("ssl-cert", _) => ("sslcert", value),
+        ("ssl-key", _) => ("sslkey", value),
+        _ => (key, value),
+    }
+}
+
+/// An empty variable counts as not set.
+fn read(variable: &str) -> Option<String> {
+    env::var(variable).ok().filter(|value| !value.is_empty())
+}
+
+fn system_user() -> String {
+    match PgConnectOptions::new_without_pgpass().get_username() {
+        // From an empty PGUSER.
+        "" => read("USER").unwrap_or_default(),
+        user => user.to_owned(),
+    }
+}

@@ -1,0 +1,112 @@
+//! The settings of a session that the shop relies on.
+//!
+//! They are sent when a connection is opened, after those of `PGOPTIONS` and of the URL. So they replace these, and the values
+//! of the server, the database and the role. Each new session is checked, because a pooler may not pass them on.
+//!
+//! `default_transaction_read_only` and `idle_session_timeout` remain as the administrator has set them.
+
+use anyhow::Context as _;
+use sqlx::{AssertSqlSafe, PgConnection, Row as _, postgres::PgConnectOptions};
+
+use crate::migrate;
+
+/// For all sessions.
+pub(super) const ALWAYS: [(&str, &str); 10] = [
+    // A statement that has waited for a lock must see the row as it is after the wait. The stricter levels fail instead.
+    ("default_transaction_isolation", "read committed"),
+    ("lock_timeout", "5s"),
+    // Shorter than the session of a lock (5 s): a process that is paused between a write and its commit must lose that
+    // transaction before another one gets its lock.
+    ("idle_in_transaction_session_timeout", "2s"),
+    // The shop limits each wait itself. `row` may wait for a minute, and a migration for longer.
+    ("statement_timeout", "0"),
+    // `row` and `advisory` write names into their statements, where a backslash must be an ordinary character.
+    ("standard_conforming_strings", "on"),
+    // A row that a unique index refuses is a usual result, and must not end the session.
+    ("exit_on_error", "off"),
+    ("client_min_messages", "warning"),
+    // The driver needs these three.
+    ("client_encoding", "UTF8"),
+    ("TimeZone", "UTC"),
+    ("DateStyle", "ISO, MDY"),
+];
+
+/// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that plan reads the whole
+/// table, and gets slower with each sale until the next `analyze`. So plans must use an index if there is one. A plan without
+/// one then looks so expensive that PostgreSQL would compile it, which takes longer than to run it.
+pub(super) const USE_INDEXES: [(&str, &str); 2] = [("enable_seqscan", "off"), ("jit", "off")];
+
+/// What a new session can do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Session {
+    Writable,
+    ReadOnly,
+    /// A pooler has dropped the settings.
+    WithoutSettings,
+}
+
+/// Checks a new session, and sets what depends on its server.
+///
+/// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Each other value waits for the disk, and
+///   remains. It is set in any case, so that a reload of the server's files does not turn it off.
+/// * Only PostgreSQL 17 and later have `transaction_timeout`.
+pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Session> {
+    let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
+    // Not a prepared statement, and nothing is set behind a pooler: other clients would get the same session.
+    let sql = format!(
+        "select has_settings, current_setting('transaction_read_only') = 'on',
+            (select count(set_config(name, case when name = 'transaction_timeout' then '0'
+                                                when setting = 'off' then 'on' else setting end, false))
+             from pg_settings where has_settings and name in ('synchronous_commit', 'transaction_timeout'))
+         from (select bool_and(source = 'client') as has_settings from pg_settings where name in ({names})) as checked"
+    );
+    let row = sqlx::Executor::fetch_one(connection, AssertSqlSafe(sql)).await?;
+    Ok(match (row.try_get(0)?, row.try_get(1)?) {
+        (false, _) => Session::WithoutSettings,
+        (true, true) => Session::ReadOnly,
+        (true, false) => Session::Writable,
+    })
+}
+
+/// Returns the schema of the service's tables, as a value for `search_path`.
+///
+/// A `search_path` in the URL or in `PGOPTIONS` chooses it. Any other may have changed since the tables were created, and
+/// must not lead to a second, empty shop. So it only decides where a new shop is created.
+pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<String> {
+    const SQL: &str = "select quote_ident(case when source = 'client' then current_schema() else coalesce(
+            (select nspname from pg_class as history join pg_namespace on pg_namespace.oid = relnamespace
+             where relname = $1 and (pg_table_is_visible(history.oid) or pg_get_userbyid(relowner) = current_user)
+             order by pg_table_is_visible(history.oid) desc, history.oid limit 1),
+            current_schema(), 'public') end)
+        from pg_settings where name = 'search_path'";
+    let schema: Option<String> = sqlx::query_scalar(SQL).bind(migrate::HISTORY).fetch_one(connection).await?;
+    schema.context(
+        "the search_path of the URL or of PGOPTIONS names no schema that this role can use; create it",
+    )
+}
+
+/// Warns of the settings that no session can change.
+pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Result<()> {
+    const SQL: &str =
+        "select name from pg_settings where name in ('fsync', 'full_page_writes') and setting = 'off'";
+    let off: Vec<String> = sqlx::query_scalar(SQL).fetch_all(connection).await?;
+    if !off.is_empty() {
+        tracing::warn!(
+            off = off.join(", "),
+            "with these settings, a crash of PostgreSQL's machine can lose sales"
+        );
+    }
+    Ok(())
+}
+
+/// Returns the settings of the URL and of `PGOPTIONS` that the shop replaces.
+pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
+    let given = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
+    let mut names: Vec<_> = ALWAYS.iter().chain(&USE_INDEXES).map(|(name, _)| *name).collect();
+    names.push("transaction_timeout");
+    names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
+    // PostgreSQL accepts each beginning of off, false and no.
+    let is_off = ["of", "f", "n", "0"].iter().any(|off| given.contains(&format!("synchronous_commit={off}")));
+    names.extend(is_off.then_some("synchronous_commit"));
+    names
+}

@@ -1,0 +1,79 @@
+//! [`Tls`]: `sslmode` and its files, with the [rules of psql](https://www.postgresql.org/docs/current/libpq-ssl.html).
+
+use std::{env, path::Path};
+
+use anyhow::{Context as _, bail, ensure};
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+
+/// Each text names a file, or is the PEM itself.
+pub(super) struct Tls<'a> {
+    mode: PgSslMode,
+    root: Option<&'a str>,
+    certificate: Option<&'a str>,
+    key: Option<&'a str>,
+}
+
+impl<'a> Tls<'a> {
+    pub(super) fn new(
+        mode: Option<&str>,
+        root: Option<&'a str>,
+        certificate: Option<&'a str>,
+        key: Option<&'a str>,
+    ) -> anyhow::Result<Self> {
+        ensure!(root != Some("system"), "sslrootcert=system is not supported; name the file of the CA");
+        let mode = match mode.unwrap_or("prefer").parse() {
+            Ok(PgSslMode::Require) if root.is_some_and(exists) => PgSslMode::VerifyCa,
+            Ok(mode) => mode,
+            Err(_) => bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full"),
+        };
+        Ok(Self { mode, root, certificate, key })
+    }
+
+    pub(super) fn checks_certificate(&self) -> bool {
+        matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
+    }
+
+    pub(super) fn checks_name(&self) -> bool {
+        matches!(self.mode, PgSslMode::VerifyFull)
+    }
+
+    pub(super) fn apply(&self, mut options: PgConnectOptions) -> anyhow::Result<PgConnectOptions> {
+        // A socket has no TLS.
+        if options.get_host().starts_with('/') {
+            return Ok(options.ssl_mode(PgSslMode::Disable));
+        }
+        if self.checks_certificate() {
+            let default = env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
+            let root = self.root.or(default.to_str()).filter(|root| exists(root));
+            options = match root.context(
+                "this sslmode checks the server's certificate; set sslrootcert to the file of its CA",
+            )? {
+                pem if is_pem(pem) => options.ssl_root_cert_from_pem(pem.into()),
+                file => options.ssl_root_cert(file),
+            };
+        }
+        if self.checks_certificate() || matches!(self.mode, PgSslMode::Require) {
+            ensure!(self.certificate.is_none_or(exists), "the file of sslcert is missing");
+            ensure!(self.key.is_none_or(exists), "the file of sslkey is missing");
+        }
+        options = match self.certificate {
+            Some(pem) if is_pem(pem) => options.ssl_client_cert_from_pem(pem),
+            Some(file) => options.ssl_client_cert(file),
+            None => options,
+        };
+        options = match self.key {
+            Some(pem) if is_pem(pem) => options.ssl_client_key_from_pem(pem),
+            Some(file) => options.ssl_client_key(file),
+            None => options,
+        };
+        Ok(options.ssl_mode(self.mode))
+    }
+}
+
+fn exists(text: &str) -> bool {
+    is_pem(text) || Path::new(text).exists()
+}
+
+fn is_pem(text: &str) -> bool {
+    text.trim_start().starts_with("-----BEGIN")
+}

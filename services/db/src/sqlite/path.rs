@@ -1,0 +1,63 @@
+//! From the path of a file to its URL, and from there to the name that SQLite gets.
+//!
+//! A URL has its path as it is written, up to a `?`: `%41` is three characters. A path that cannot be written like that is
+//! percent-encoded, and the query says so: `sqlite://what%3F/a.db?path=encoded`.
+
+use std::{
+    ffi::OsString,
+    os::unix::ffi::{OsStrExt as _, OsStringExt as _},
+    path::{Path, PathBuf},
+};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+
+const ENCODED: &str = "path=encoded";
+const NOT_PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+
+/// Returns the URL of the SQLite database in this file. The path can have any bytes.
+pub fn sqlite_url(file: &Path) -> String {
+    match file.to_str() {
+        Some(text) if !text.contains('?') && text == text.trim() => format!("sqlite://{text}"),
+        _ => format!("sqlite://{}?{ENCODED}", percent_encode(file.as_os_str().as_bytes(), NOT_PLAIN)),
+    }
+}
+
+/// `sqlite://a/b.db?mode=rwc` → `a/b.db`.
+pub(super) fn path_of(url: &str) -> PathBuf {
+    let rest = url.strip_prefix("sqlite:").unwrap_or(url);
+    let rest = rest.strip_prefix("//").unwrap_or(rest);
+    match rest.split_once('?').unwrap_or((rest, "")) {
+        (path, ENCODED) => OsString::from_vec(percent_decode_str(path).collect()).into(),
+        (path, _) => path.into(),
+    }
+}
+
+/// Whether a URL has a query that asks for something else than what is done.
+pub(super) fn has_unused_query(url: &str) -> bool {
+    url.split_once('?').is_some_and(|(_, query)| !["", "mode=rwc", ENCODED].contains(&query))
+}
+
+/// Returns the name for SQLite, as a URI. SQLite would take a path that begins with `file:` for one, and sqlx only passes on
+/// UTF-8.
+pub(super) fn uri_of(path: &Path) -> String {
+    format!("file:{}", percent_encode(path.as_os_str().as_bytes(), NON_ALPHANUMERIC))
+}
+
+/// Returns the path of a file that belongs to a database, such as `a.db-wal`.
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::path_of;
+
+    #[test]
+    fn a_url_names_a_relative_or_an_absolute_file() {
+        assert_eq!(path_of("sqlite://data/a.db").to_str(), Some("data/a.db"));
+        assert_eq!(path_of("sqlite:///var/a.db").to_str(), Some("/var/a.db"));
+        assert_eq!(path_of("sqlite:a.db?mode=rwc").to_str(), Some("a.db"));
+    }
+}

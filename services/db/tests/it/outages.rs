@@ -1,0 +1,137 @@
+//! A PostgreSQL server that ends sessions, or does not accept writes.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use service_db::{Db, problem, with_reader, with_writer};
+use testkit::eventually;
+
+use crate::relay::{Cut, Relay};
+use crate::support::{New, address_of, ask, connect, owners, refusal, run};
+
+const SOON: Duration = Duration::from_secs(30);
+
+/// A statement that commits by itself.
+async fn write(db: &Db) -> sqlx::Result<()> {
+    with_writer!(db, c => sqlx::query("update account set number = number + 1").execute(c).await.map(drop))
+}
+
+/// Each kind of access is the first one after `cut`, with all connections of the pools open before.
+async fn works_after(db: &Db, cut: impl AsyncFn()) {
+    const SLOW: &str = "select pg_sleep(0.02)";
+    New::of("ana", 0).insert(db).await.unwrap();
+    for access in ["read", "write", "begin"] {
+        let open = async |_| {
+            with_writer!(db, c => sqlx::query(SLOW).execute(c).await.map(drop)).unwrap();
+            with_reader!(db, c => sqlx::query(SLOW).execute(c).await.map(drop)).unwrap();
+        };
+        join_all((0..4).map(open)).await;
+        cut().await;
+        let result = match access {
+            "read" => db.ping().await,
+            "write" => write(db).await,
+            _ => db.begin_with("begin").await.map(drop),
+        };
+        result.expect(access);
+    }
+    assert_eq!(owners(db).await, [("ana".to_owned(), 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_that_an_administrator_has_ended_is_replaced() {
+    let Some(database) = testkit::postgres().await else { return };
+    works_after(&connect(database.url()).await, async || database.end_sessions().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_that_was_idle_for_too_long_is_replaced() {
+    const OTHERS: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(&format!("{}?options=-cidle_session_timeout%3D500", database.url())).await;
+    let all_ended = async || (ask(database.url(), OTHERS).await == "0").then_some(());
+    works_after(&db, async || eventually(SOON, "the end of all sessions", &all_ended).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
+    for (cut, idle) in [(Cut::Close, Duration::from_millis(10)), (Cut::Forget, Duration::from_secs(1))] {
+        let Some(database) = testkit::postgres().await else { return };
+        let relay = Relay::start("127.0.0.1:0", address_of(&database)).await.unwrap();
+        let db = connect(&format!("{}?host=127.0.0.1&port={}", database.url(), relay.address.port())).await;
+        works_after(&db, async || {
+            tokio::time::sleep(idle).await;
+            relay.cut(cut).await;
+        })
+        .await;
+    }
+}
+
+#[track_caller]
+fn assert_nothing_was_done(written: sqlx::Result<()>) {
+    let problem = problem(&written.unwrap_err());
+    assert!(problem.slug == "database-busy" && problem.to_string().contains("nothing was done"), "{problem}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    New::of("ana", 0).insert(&db).await.unwrap();
+    database.administer(&["alter database {db} set default_transaction_read_only = on"]).await;
+    database.end_sessions().await;
+    assert!(db.ping().await.unwrap_err().to_string().contains("read-only"));
+    assert_nothing_was_done(write(&db).await);
+    assert_nothing_was_done(New::of("bob", 0).insert(&db).await);
+    assert_eq!(owners(&db).await, [("ana".to_owned(), 0)]);
+    assert!(refusal(database.url()).await.contains("default_transaction_read_only"));
+
+    // Sessions that are open keep the setting.
+    database.administer(&["alter database {db} reset all"]).await;
+    eventually(SOON, "ready", async || db.ping().await.ok()).await;
+    write(&db).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_without_room_is_not_ready_until_a_write_succeeds() {
+    /// Each new row and each new table meets the error of a full disk.
+    const FILL: &str =
+        "create function no_room() returns trigger language plpgsql as 'begin raise disk_full; end';
+        create trigger no_room before update on account execute function no_room();
+        create function no_table() returns event_trigger language plpgsql as 'begin raise disk_full; end';
+        create event trigger no_table on ddl_command_start execute function no_table()";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    run(database.url(), FILL).await;
+    assert_nothing_was_done(write(&db).await);
+    db.ping().await.unwrap_err();
+    db.ping().await.unwrap_err();
+    run(database.url(), "drop event trigger no_table; drop trigger no_room on account").await;
+    db.ping().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failover() {
+    const PORT: &str = "select inet_server_port()";
+    let (Some(first), Some(second)) = tokio::join!(testkit::own_postgres(), testkit::own_postgres()) else {
+        return;
+    };
+    let (one, other) = (address_of(&first), address_of(&second));
+    connect(&format!("postgres://postgres@{one}/shop")).await.close().await;
+    first.become_standby().await;
+    assert!(refusal(&format!("postgres://postgres@{one}/shop")).await.contains("standby"));
+    assert!(refusal(&format!("postgres://postgres@{one}/new")).await.contains("standby"));
+
+    let both = format!("postgres://postgres@{one},{other}");
+    connect(&format!("{both}/new?target_session_attrs=read-write")).await;
+    let db = &connect(&format!("{both}/shop")).await;
+    let ports = async || -> sqlx::Result<[i32; 2]> {
+        let read = with_reader!(db, c => sqlx::query_scalar(PORT).fetch_one(c).await)?;
+        Ok([read, with_writer!(db, c => sqlx::query_scalar(PORT).fetch_one(c).await)?])
+    };
+    assert_eq!(ports().await.unwrap(), [i32::from(other.port()); 2]);
+    drop(second);
+    db.ping().await.unwrap_err();
+    first.administer(&["select pg_promote()"]).await;
+    assert_eq!(ports().await.unwrap(), [i32::from(one.port()); 2]);
+    db.ping().await.unwrap();
+}

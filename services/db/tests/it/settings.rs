@@ -1,0 +1,93 @@
+//! The settings that the shop relies on are in force, wherever other values come from.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use service_db::{Db, with_reader, with_writer};
+
+use crate::support::{New, ask, connect, owners, refusal, run};
+
+/// The name of a setting, the value of an administrator, and the value in a session of the shop.
+const SETTINGS: [(&str, &str, &str); 13] = [
+    ("default_transaction_isolation", "serializable", "read committed"),
+    ("synchronous_commit", "off", "on"),
+    ("lock_timeout", "1ms", "5s"),
+    ("statement_timeout", "900ms", "0"),
+    ("idle_in_transaction_session_timeout", "1h", "2s"),
+    ("standard_conforming_strings", "off", "on"),
+    ("exit_on_error", "on", "off"),
+    ("client_min_messages", "debug1", "warning"),
+    ("client_encoding", "LATIN1", "UTF8"),
+    ("TimeZone", "Asia/Tokyo", "UTC"),
+    ("DateStyle", "German", "ISO, MDY"),
+    ("jit", "on", "off"),
+    // The shop does not rely on this one.
+    ("work_mem", "7MB", "7MB"),
+];
+
+/// Returns the value of a setting for reads and for writes.
+async fn in_force(db: &Db, name: &str) -> [String; 2] {
+    const SQL: &str = "select current_setting($1)";
+    let read = with_reader!(db, c => sqlx::query_scalar(SQL).bind(name).fetch_one(c).await);
+    let write = with_writer!(db, c => sqlx::query_scalar(SQL).bind(name).fetch_one(c).await);
+    [read.unwrap(), write.unwrap()]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the_shop_relies_on() {
+    let Some(database) = testkit::own_postgres().await else { return };
+    database.administer(&["create database {db}"]).await;
+    let options = SETTINGS.map(|(name, value, _)| format!("-c {name}={value}")).join(" ");
+    let with_options =
+        format!("{}?options={}", database.url(), utf8_percent_encode(&options, NON_ALPHANUMERIC));
+    for source in ["url", "database {db}", "role postgres", "system"] {
+        if source != "url" {
+            let set = SETTINGS.map(|(name, value, _)| format!("alter {source} set {name} = '{value}'"));
+            database.administer(&["alter database {db} reset all", "alter role postgres reset all"]).await;
+            database.administer(&set.each_ref().map(String::as_str)).await;
+            database.administer(&["select pg_reload_conf(), pg_sleep(0.1)"]).await;
+        }
+        let db = connect(if source == "url" { &with_options } else { database.url() }).await;
+        for (name, _, value) in SETTINGS {
+            assert_eq!(in_force(&db, name).await, [value; 2], "{name} of the {source}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_that_waits_for_the_disk_keeps_its_rule_for_standbys() {
+    let Some(database) = testkit::postgres().await else { return };
+    for value in ["local", "remote_apply"] {
+        let db = connect(&format!("{}?options=-csynchronous_commit%3D{value}", database.url())).await;
+        assert_eq!(in_force(&db, "synchronous_commit").await, [value; 2]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_tables_are_found_after_the_search_path_has_changed() {
+    let Some(database) = testkit::postgres().await else { return };
+    let running = connect(database.url()).await;
+    New::of("ana", 1).insert(&running).await.unwrap();
+    run(database.url(), "create schema other; create schema authorization current_user").await;
+    for path in ["\"$user\", public", "other", "other, public", "missing", "''"] {
+        database.administer(&[&format!("alter database {{db}} set search_path = {path}")]).await;
+        database.end_sessions().await;
+        for db in [&running, &connect(database.url()).await] {
+            assert_eq!(owners(db).await, [("ana".to_owned(), 1)], "{path}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_search_path_chooses_the_schema_of_a_new_shop() {
+    const SCHEMAS: &str = "select string_agg(schemaname, ' and ' order by schemaname) from pg_tables where tablename = 'account'";
+    let Some(database) = testkit::postgres().await else { return };
+    database
+        .administer(&["create database {db}", r#"alter database {db} set search_path = "A \ shop""#])
+        .await;
+    run(database.url(), r#"create schema "A \ shop"; create schema second"#).await;
+    New::of("ana", 1).insert(&connect(database.url()).await).await.unwrap();
+    // A URL names another shop in the same database.
+    let with_path = |path: &str| format!("{}?options=-csearch_path%3D{path}", database.url());
+    assert_eq!(owners(&connect(&with_path("second")).await).await, []);
+    assert_eq!(ask(database.url(), SCHEMAS).await, r"A \ shop and second");
+    assert!(refusal(&with_path("missing")).await.contains("search_path"));
+}

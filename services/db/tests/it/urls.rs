@@ -1,0 +1,193 @@
+//! Each URL that psql accepts leads to the same session, or is refused with the cause.
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use service_db::{Db, per_service_url, with_reader};
+use testkit::{TestDb, free_ports};
+use tokio::net::TcpListener;
+
+use crate::relay::Relay;
+use crate::support::{MIGRATIONS, address_of, ask, connect};
+
+const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
+    current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
+
+/// URLs that work. `{closed}` refuses connections, `{silent}` never answers, `{ipv6}` is the server on `[::1]`.
+const SAME: &[&str] = &[
+    "postgresql://postgres@{server}/shop",
+    "postgres://postgres@{server}",
+    "postgres://postgres@{server}/?",
+    "postgres://postgres:@localhost:{port}/shop?sslmode=disable&",
+    "postgres://%70ostgres@127.0.0.%31:{port}/%73hop",
+    "postgres://postgres@{server}/a%20b%2Fc%3F%40é",
+    "postgres://postgres@{server}/a#b",
+    "postgres://postgres@{server}/other?dbname=shop",
+    "postgres://postgres@{ipv6}/shop",
+    "postgres://postgres@{closed},{ipv6}/shop",
+    "postgres://postgres@{closed},{server}/shop?target_session_attrs=primary",
+    "postgres://postgres@{silent},{server}/shop?connect_timeout=2",
+    "postgres://postgres@{encoded folder}:{port}/shop",
+    "postgres://postgres@{encoded folder}:{port}/shop?sslmode=require",
+    "postgres://postgres@/shop?host={folder}&port={port}",
+    "postgres://postgres@:{port}/shop?host={folder}",
+    "postgres:///shop?host={folder}/missing,127.0.0.1&port={port}&user=postgres",
+    "postgres://?host=127.0.0.1&port={port}&user=postgres&dbname=shop",
+    "postgres://postgres@{encoded folder}:{port}/shop?host=127.0.0.1",
+    "postgres://postgres@/shop?hostaddr=127.0.0.1&host={folder}&port={port}",
+    "postgres://ana:a?b#c:d+e=f@{server}/anas",
+    "postgres://ana:a%3Fb%23c%3Ad%2Be%3Df@{server}/anas",
+    "postgres://{server}/anas?user=ana&password=a?b#c:d+e%3Df",
+    "postgres://postgres@{server}/shop?options=-c%20work_mem%3D7MB&application_name=a+b",
+    "postgres://postgres@{server}/shop?fallback_application_name=till&application_name=door",
+    "postgres://postgres@{server}/shop?sslmode=allow&gssencmode=disable&channel_binding=prefer",
+    "postgres://postgres@{server}/shop?keepalives=1&keepalives_idle=30&client_encoding=LATIN1&connect_timeout=0",
+];
+
+/// URLs that psql accepts and the shop does not, each with a word of the cause.
+const ONLY_PSQL: &[(&str, &str)] = &[
+    ("postgres://postgres@{server}/shop?target_session_attrs=prefer-standby", "target_session_attrs"),
+    ("postgres://postgres@{server}/shop?replication=database", "replication"),
+    ("postgres://postgres@{server}/shop?passfile={folder}/passwords", "PGPASSFILE"),
+    ("postgres://postgres@{server}/shop?sslcrl={folder}/revoked", "sslcrl"),
+    ("postgres://postgres@{server}/shop?ssl_min_protocol_version=TLSv1.3", "ssl_min_protocol_version"),
+    ("postgres://postgres@{encoded folder}:{port}/shop?requirepeer={owner}", "requirepeer"),
+    ("postgres://postgres@{server}/a@b", "%40"),
+    ("postgres://postgres@{server}/shop?options=-cdefault_transaction_read_only%3Don", "read-only"),
+];
+
+/// URLs that both refuse.
+const NEITHER: &[(&str, &str)] = &[
+    ("postgres://postgres@{server}/shop?sslmod=require", "sslmod"),
+    ("postgres://postgres@{server}/shop?sslmode=required", "sslmode"),
+    ("postgres://postgres@{server}/shop?sslmode", "="),
+    ("postgres://postgres@{server}/shop?ssl=true", "TLS"),
+    ("postgres://postgres@{server}/shop?requiressl=1", "TLS"),
+    ("postgres://postgres@{server}/shop?sslmode=verify-full&sslrootcert={folder}/missing", "sslrootcert"),
+    ("postgres://postgres@{server}/shop?sslmode=require&sslcert={folder}/missing", "sslcert"),
+    ("postgres://postgres@{server}/shop?channel_binding=require", "channel_binding"),
+    ("postgres://postgres@{server}/shop?target_session_attrs=standby", "target_session_attrs"),
+    ("postgres://postgres@{server}/shop?connect_timeout=soon", "connect_timeout"),
+    ("postgres://postgres@{server}/shop?port={port},{port}", "ports"),
+    ("postgres://postgres@{server}/shop?hostaddr=localhost", "hostaddr"),
+    ("postgres://postgres@{server}/sh%00op", "%00"),
+    ("postgres://postgres@127.0.0.1:70000/shop", "port"),
+    ("postgres://postgres@[::1/shop", "]"),
+    ("postgres://postgres@{silent}/shop?connect_timeout=2", "did not answer"),
+    ("postgres://ana:wrong@{server}/anas", "password"),
+];
+
+/// A server with the databases of the URLs above, and a role that needs a password.
+async fn server() -> Option<TestDb> {
+    let db = testkit::own_postgres().await?;
+    db.administer(&[
+        "create role ana login password 'a?b#c:d+e=f'",
+        "create database anas owner ana",
+        "create database shop",
+        "create database \"a b/c?@é\"",
+        "create database \"a#b\"",
+        "create database \"a@b\"",
+        "copy (values ('host all ana all scram-sha-256'), ('host all all all trust'), ('local all all trust'))
+            to program 'cat > pg_hba.conf'",
+        "select pg_reload_conf(), pg_sleep(0.1)",
+    ])
+    .await;
+    Some(db)
+}
+
+async fn psql(url: &str) -> Result<String, String> {
+    let mut psql = tokio::process::Command::new("psql");
+    let output =
+        psql.args(["-XAtw", "-c", SESSION, url]).env("PGCLIENTENCODING", "UTF8").output().await.unwrap();
+    let text = |bytes| String::from_utf8_lossy(bytes).trim_end().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+async fn shop(url: &str) -> Result<String, String> {
+    let db = Db::connect(url, MIGRATIONS)
+        .await
+        .map_err(|error| error.chain().skip(1).map(|cause| format!("{cause}. ")).collect::<String>())?;
+    Ok(with_reader!(db, c => sqlx::query_scalar(SESSION).fetch_one(c).await).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
+    let Some(db) = server().await else { return };
+    let (server, silent) = (address_of(&db), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let folder = ask(&format!("postgres://postgres@{server}/postgres"), "show unix_socket_directories").await;
+    let owner = std::process::Command::new("stat").args(["-c", "%U", &folder]).output().unwrap().stdout;
+    let ipv6 = Relay::start("[::1]:0", server).await.map(|relay| relay.address).unwrap_or_else(|_| {
+        testkit::skip_on_this_system("IPv6, for two of its URLs");
+        server
+    });
+    let values = [
+        ("{server}", server.to_string()),
+        ("{port}", server.port().to_string()),
+        ("{closed}", format!("127.0.0.1:{}", free_ports(1)[0])),
+        ("{silent}", silent.local_addr().unwrap().to_string()),
+        ("{ipv6}", ipv6.to_string()),
+        ("{encoded folder}", utf8_percent_encode(&folder, NON_ALPHANUMERIC).to_string()),
+        ("{folder}", folder),
+        ("{owner}", String::from_utf8(owner).unwrap().trim().to_owned()),
+    ];
+    let same = SAME.iter().map(|url| (*url, true, None));
+    let only_psql = ONLY_PSQL.iter().map(|(url, cause)| (*url, true, Some(*cause)));
+    let neither = NEITHER.iter().map(|(url, cause)| (*url, false, Some(*cause)));
+    let mut wrong = Vec::new();
+    for (url, psql_accepts, cause) in same.chain(only_psql).chain(neither) {
+        let url = values.iter().fold(url.to_owned(), |url, (name, value)| url.replace(name, value));
+        let limited = tokio::time::timeout(std::time::Duration::from_secs(20), shop(&url));
+        let (psql, shop) = tokio::join!(psql(&url), limited);
+        let is_right = match (cause, &shop) {
+            (None, Ok(shop)) => *shop == psql,
+            (Some(cause), Ok(Err(refusal))) => refusal.contains(cause),
+            _ => false,
+        };
+        if !is_right || psql.is_ok() != psql_accepts {
+            wrong.push(format!("{url}\n  psql: {psql:?}\n  shop: {shop:?}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// psql refuses these, and earlier releases accept them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_spellings_of_sqlx_work() {
+    let Some(db) = testkit::postgres().await else { return };
+    for query in [
+        "options=-c+work_mem=7MB+-c+jit=off",
+        "options[work_mem]=7MB&ssl-mode=disable&statement-cache-capacity=50",
+        "options=-cwork_mem%3D7MB&options=-cjit%3Doff",
+        "options=-cwork_mem%3D7\nMB\n",
+    ] {
+        let session = shop(&format!("{}?{query}", db.url())).await.unwrap();
+        assert!(session.ends_with("7MB"), "{query}: {session}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_prefix_that_leaves_no_room_for_the_name_of_a_service_is_named_as_the_cause() {
+    let Some(db) = testkit::postgres().await else { return };
+    let prefix = format!("{}{}", db.url(), "x".repeat(30));
+    connect(&per_service_url(&prefix, "gateway")).await;
+    crate::support::run(&prefix, "update _sqlx_migrations set checksum = 'of another service'").await;
+    let refusal = crate::support::refusal(&per_service_url(&prefix, "inventory")).await;
+    assert!(refusal.contains("63 bytes"), "{refusal}");
+}
+
+#[test]
+fn every_service_gets_a_database_of_its_own() {
+    for (server, billing) in [
+        ("postgres://u@h:5", "postgres://u@h:5/billing"),
+        ("postgres://u@h:5/", "postgres://u@h:5/billing"),
+        ("postgres://u@h/demo", "postgres://u@h/demo_billing"),
+        ("postgres://u@h/demo?x=1", "postgres://u@h/demo_billing?x=1"),
+        ("u@h/demo", "u@h/demo_billing"),
+        ("postgres://u:p?q@h,i/demo", "postgres://u:p?q@h,i/demo_billing"),
+        ("postgres://h:5?user=a@b", "postgres://h:5/billing?user=a@b"),
+        ("postgres://?host=/tmp", "postgres:///billing?host=/tmp"),
+        ("postgres://h?dbname=demo&user=u", "postgres://h/billing?dbname=demo_billing&user=u"),
+        ("postgres://h/a?db%6Eame=demo", "postgres://h/a_billing?db%6Eame=demo_billing"),
+        ("sqlite:///data/shop?mode=rwc", "sqlite:///data/shop_billing?mode=rwc"),
+    ] {
+        assert_eq!(per_service_url(server, "billing"), billing);
+    }
+}
