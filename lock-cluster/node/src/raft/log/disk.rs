@@ -17,6 +17,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::os::fd::IntoRawFd as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,10 +57,7 @@ impl DiskLog {
 pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
     std::fs::create_dir_all(dir)?;
     let shown = dir.display();
-    let dir = dir.to_str().ok_or_else(|| {
-        io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8")
-    })?;
-    let mut config = Config::new(dir);
+    let mut config = Config::new(as_text(dir)?);
     config.wal.flush_batch_wait = Some(Duration::ZERO);
     config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
     config.wal.chunk_max_records = Some(CHUNK_RECORDS_MAX);
@@ -68,6 +66,18 @@ pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
     config.log_cache_capacity = Some(CACHE_BYTES_MAX);
     RaftLog::open(Arc::new(config))
         .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
+}
+
+/// Returns a name of `dir` in UTF-8, because the crate accepts no other. Linux has one for each directory that is open.
+fn as_text(dir: &Path) -> io::Result<String> {
+    if let Some(text) = dir.to_str() {
+        return Ok(text.to_owned());
+    }
+    if !Path::new("/proc/self/fd").exists() {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8"));
+    }
+    // Never closed: the crate's thread can outlive the log, and the number must not name another directory then.
+    Ok(format!("/proc/self/fd/{}", std::fs::File::open(dir)?.into_raw_fd()))
 }
 
 impl LogDevice for DiskLog {
