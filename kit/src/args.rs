@@ -3,12 +3,14 @@
 //! A service has one struct for its flags and its settings. Programs fill it from the command line; tests, and the
 //! program that starts all services, begin with [`defaults`] and set the fields.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::http::HeaderValue;
-use clap::builder::{FalseyValueParser, TypedValueParser};
+use clap::builder::{FalseyValueParser, StringValueParser, TypedValueParser};
+use clap::{Arg, Command, parser::ValueSource};
 
 use crate::{Hosts, Secret, bearer, input};
 
@@ -60,7 +62,7 @@ pub struct ServiceArgs {
     pub hosts: Hosts,
 
     /// Database (sqlite://PATH or postgres://…), created if it does not exist. All instances of a service share it
-    #[arg(long, env = "DATABASE_URL", hide_env_values = true, default_value = "")]
+    #[arg(long, env = "DATABASE_URL", hide_env_values = true, default_value = "", value_parser = OrDefault(StringValueParser::new()))]
     pub database_url: String,
 
     /// Allow requests to inject faults (the `Fault` header and /v1/faults). Not for production
@@ -93,7 +95,7 @@ pub struct LockArgs {
         env = "LOCK_CLIENT_TOKEN_FILE",
         value_name = "FILE",
         default_value = "env:LOCK_CLIENT_TOKEN",
-        value_parser = Secret::from_flag
+        value_parser = OrDefault(Secret::from_flag)
     )]
     pub lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
 }
@@ -108,7 +110,7 @@ pub struct PresenterArgs {
         env = "PRESENTER_TOKEN_FILE",
         value_name = "FILE",
         default_value = "env:PRESENTER_TOKEN",
-        value_parser = Secret::from_flag
+        value_parser = OrDefault(Secret::from_flag)
     )]
     pub presenter_token: std::option::Option<Secret>,
 }
@@ -125,13 +127,43 @@ impl PresenterArgs {
 
 /// Returns the settings that a program has without any flag. Ignores the environment, so that tests can rely on them.
 pub fn defaults<A: clap::Args>() -> A {
-    let command = A::augment_args(clap::Command::new("defaults")).mut_args(|arg| {
+    let command = A::augment_args(Command::new("defaults")).mut_args(|arg| {
         let reads_variable =
             arg.get_default_values().iter().any(|value| value.as_encoded_bytes().starts_with(b"env:"));
         let arg = arg.env(None::<&'static str>);
         if reads_variable { arg.default_value("env:") } else { arg }
     });
     A::from_arg_matches(&command.get_matches_from(["defaults"])).expect("every flag has a default")
+}
+
+/// A parser for which an empty variable counts as not set. Compose and shell scripts pass on a variable that is not set as an
+/// empty one.
+#[derive(Debug, Clone)]
+pub struct OrDefault<P>(pub P);
+
+impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
+    type Value = P::Value;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<P::Value, clap::Error> {
+        self.0.parse_ref(command, arg, value)
+    }
+
+    fn parse_ref_(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        value: &OsStr,
+        source: ValueSource,
+    ) -> Result<P::Value, clap::Error> {
+        let is_empty = source == ValueSource::EnvVariable && value.is_empty();
+        let default = arg.and_then(|arg| arg.get_default_values().first()).filter(|_| is_empty);
+        self.0.parse_ref(command, arg, default.map_or(value, AsRef::as_ref))
+    }
 }
 
 /// Parses a duration within a range of milliseconds. A number without a unit means milliseconds.

@@ -3,10 +3,10 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use clap::builder::FalseyValueParser;
+use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
-use service_kit::args::defaults;
+use service_kit::args::{OrDefault, defaults};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
@@ -101,7 +101,7 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
 #[derive(Debug, Clone, clap::Args)]
 pub struct SuiteConfig {
     /// Folder of the databases and of the lock nodes' logs, created if it does not exist
-    #[arg(long, env = "DATA_DIR", default_value = ".last-ticket")]
+    #[arg(long, env = "DATA_DIR", default_value = ".last-ticket", value_parser = OrDefault(PathBufValueParser::new()))]
     pub data_dir: PathBuf,
 
     /// The ports of all parts.
@@ -135,7 +135,7 @@ pub struct SuiteConfig {
         env = "LOCK_CLIENT_TOKEN_FILE",
         value_name = "FILE",
         default_value = "env:LOCK_CLIENT_TOKEN",
-        value_parser = Secret::from_flag
+        value_parser = OrDefault(Secret::from_flag)
     )]
     pub lock_token: std::option::Option<Secret>,
 
@@ -245,9 +245,9 @@ impl SuiteConfig {
     }
 
     fn service(&self, name: &str, instance: usize, port: u16) -> ServiceArgs {
-        let database_url = match &self.database_url {
+        let database_url = match self.database_url.as_deref().filter(|url| !url.trim().is_empty()) {
             Some(server) => service_db::per_service_url(server, name),
-            None => format!("sqlite://{}", self.data_dir.join(format!("{name}.db")).display()),
+            None => service_db::sqlite_url(&self.data_dir.join(format!("{name}.db"))),
         };
         let instance = format!("{name}-{}", instance + 1);
         ServiceArgs {

@@ -95,7 +95,7 @@ async fn start_checkout(config: &SuiteConfig, tether: &Tether) -> anyhow::Result
     let urls = |ports: &[u16]| {
         ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
     };
-    let database = format!("sqlite://{}", config.data_dir.join("checkout.db").display());
+    let database = service_db::sqlite_url(&config.data_dir.join("checkout.db"));
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args(["checkout", "--listen", "127.0.0.1:0", "--instance", "checkout-3", "--enable-faults"])

@@ -8,7 +8,9 @@
 //! | [`three_locks`] | what the locks of checkout, inventory and billing prevent, each by itself |
 //! | [`mixed`] | buyers with different strategies on one event |
 //! | [`last_ticket`] | one seat, fifty buyers, two hundred times |
-//! | [`postgres`] | these three on PostgreSQL |
+//! | [`postgres`] | these three on PostgreSQL, also with other settings and with sessions that end |
+//! | [`cannot_write`] | a standby, a read-only database, a full disk |
+//! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`processes`] | services as separate programs, killed in turn |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
@@ -42,8 +44,10 @@
 mod api_document;
 mod audit;
 mod bad_input;
+mod cannot_write;
 mod carts;
 mod crash;
+mod database_urls;
 mod endings;
 mod exercise;
 mod keys;

@@ -1,12 +1,17 @@
 //! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of connections.
 
+use std::time::Duration;
+
 use buyers::StormPlan;
+use testkit::Program;
 use ticketing_types::Strategy;
 
 use crate::last_ticket::sells_the_last_ticket_once;
 use crate::oversell::{oversells, sells_every_seat_once};
 use crate::retry_storm::{charges_once, charges_twice};
-use crate::support::AllInOne;
+use crate::support::crowd::outcomes;
+use crate::support::door::assert_kept;
+use crate::support::{AllInOne, Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
 const BUYERS: u32 = 80;
@@ -42,5 +47,47 @@ async fn on_postgres_too_the_last_ticket_is_sold_once() {
         return;
     };
     sells_the_last_ticket_once(&suite, 30, 30).await;
+    suite.stop().await;
+}
+
+/// As many buyers as seats, each with one request: all get a ticket.
+async fn all_succeed(door: &Door, strategy: Strategy, name: &str, seats: u32) {
+    let event = door.event(&format!("{name}-{strategy}"), seats).await;
+    let orders = (0..seats).map(|index| buyers::Order {
+        idempotency_key: format!("{event}-{index}"),
+        ..order(strategy, "buyer", index, &[(&event, 1)])
+    });
+    let records = Crowd::release(&door.shop, orders.collect(), Manner::Once).records().await;
+    assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
+    assert_kept(&door.at_rest(&event, Duration::from_secs(30)).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn thirty_buyers_get_thirty_seats_whatever_the_default_isolation_is() {
+    for options in
+        [r"-c default_transaction_isolation=repeatable\ read", "--default-transaction-isolation=serializable"]
+    {
+        let Some(db) = testkit::postgres().await else { return };
+        let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+        let mut command = program::command(dir.path(), &ports);
+        command.env("DATABASE_URL", db.url()).env("PGOPTIONS", options);
+        let mut shop = Program::spawn("last-ticket", command).unwrap();
+        shop.ready(program::READY_WITHIN).await;
+        for strategy in
+            [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic, Strategy::Optimistic]
+        {
+            all_succeed(&Door::at(&ports), strategy, "isolation", 30).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
+    let Some(suite) = AllInOne::on_postgres().await else { return };
+    for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
+        all_succeed(&suite.door, strategy, "before", 4).await;
+        suite.db().end_sessions().await;
+        all_succeed(&suite.door, strategy, "after", 4).await;
+    }
     suite.stop().await;
 }

@@ -1,0 +1,137 @@
+//! A shop whose databases do not accept writes says that nothing was done, and is not ready until they do.
+
+use std::path::Path;
+use std::time::Duration;
+
+use reqwest::Method;
+use serde_json::json;
+use testkit::{Program, eventually};
+use ticketing_types::EventId;
+use tokio::process::Command;
+
+use crate::support::door::{assert_kept, send};
+use crate::support::{AllInOne, Door, Reply, free_ports, program};
+
+const SOON: Duration = Duration::from_secs(30);
+
+async fn buy(door: &Door, event: &EventId, buyer: &str, strategy: &str) -> Reply {
+    let order = json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
+    send(door.purchase(buyer, &order).header("lock-strategy", strategy)).await
+}
+
+/// Waits until `/readyz` of the front door and of each instance has this status.
+async fn all_answer(door: &Door, status: u16) {
+    let ports = door.ports();
+    for port in
+        [&ports.checkout[..], &ports.inventory, &ports.billing, &[ports.gateway, ports.front_door]].concat()
+    {
+        eventually(SOON, &format!("{status} from /readyz on port {port}"), async || {
+            (send(door.request_on(port, Method::GET, "/readyz")).await.status == status).then_some(())
+        })
+        .await;
+    }
+}
+
+/// Sells one ticket before `stop`, none until `resume`, and then one to each buyer that was refused.
+async fn pauses(
+    door: &Door,
+    name: &str,
+    strategies: &[&str],
+    stop: impl AsyncFnOnce(),
+    resume: impl AsyncFnOnce(),
+) {
+    let event = door.event(name, 10).await;
+    buy(door, &event, name, "raft").await.is(201);
+    door.at_rest(&event, SOON).await;
+    stop().await;
+    all_answer(door, 503).await;
+    for strategy in strategies {
+        let refused =
+            buy(door, &event, &format!("{name}-{strategy}"), strategy).await.problem(503, "database-busy");
+        assert!(refused.body["detail"].as_str().unwrap().ends_with("nothing was done"), "{}", refused.body);
+    }
+    assert_eq!(door.get(&format!("/v1/events/{event}")).await.is(200).body["available"], 9);
+    resume().await;
+    all_answer(door, 200).await;
+    for strategy in strategies {
+        buy(door, &event, &format!("{name}-{strategy}"), strategy).await.is(201);
+    }
+    let audit = door.at_rest(&event, SOON).await;
+    assert_kept(&audit);
+    assert_eq!(audit.sold, 1 + strategies.len() as i64);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_ready() {
+    let Some(db) = testkit::own_postgres().await else { return };
+    let suite = AllInOne::in_database(db).await;
+    let (db, strategies) = (suite.db(), ["raft", "atomic", "row", "advisory"]);
+    let promote = async || db.administer(&["select pg_promote()"]).await;
+    pauses(&suite.door, "standby", &strategies, async || db.become_standby().await, promote).await;
+
+    let read_only = async |value: &str| {
+        let set = format!("alter system set default_transaction_read_only = {value}");
+        db.administer(&[&set, "select pg_reload_conf()"]).await;
+    };
+    pauses(
+        &suite.door,
+        "read-only",
+        &strategies,
+        async || read_only("on").await,
+        async || read_only("off").await,
+    )
+    .await;
+    suite.stop().await;
+}
+
+/// Runs a script that may mount a file system, with `$0` as its folder. The mount is visible only to that process.
+fn with_a_small_disk(folder: &Path, script: &str) -> Command {
+    let mut command = Command::new("unshare");
+    let script = format!("mount -t tmpfs -o size=16m none \"$0\" && {script}");
+    command.args(["--user", "--map-root-user", "--mount", "sh", "-c", &script]).arg(folder);
+    command
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
+    // A lock node stops on a full disk, so theirs is another one.
+    const START: &str =
+        r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done; exec "$@""#;
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let data = dir.path().join("data");
+    std::fs::create_dir(&data).unwrap();
+    if !with_a_small_disk(&data, "true").output().await.is_ok_and(|mounted| mounted.status.success()) {
+        return testkit::skip_on_this_system("a namespace in which it can mount a file system");
+    }
+    let (mut command, roomy) = (with_a_small_disk(&data, START), program::command(&data, &ports));
+    command.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("RUST_LOG", "error");
+    let mut shop = Program::spawn("last-ticket", command).unwrap();
+    shop.ready(program::READY_WITHIN).await;
+
+    let filler = format!("/proc/{}/root{}/filler", shop.pid().unwrap(), data.display());
+    let fill = async || {
+        // A check of readiness may have used some room at the first try.
+        for _ in 0..3 {
+            let mut file = std::fs::File::options().create(true).append(true).open(&filler).unwrap();
+            let error = std::io::copy(&mut std::io::repeat(1), &mut file).unwrap_err();
+            assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+        }
+    };
+    let empty = async || std::fs::remove_file(&filler).unwrap();
+    pauses(&Door::at(&ports), "full", &["raft", "atomic"], fill, empty).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shop_whose_files_cannot_grow_is_not_ready() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (door, _shop) = (Door::at(&ports), program::start_without_room(dir.path(), &ports).await);
+    let event = door.event("limit", 1000).await;
+    for buyer in 0..1000 {
+        let reply = buy(&door, &event, &format!("buyer-{buyer}"), "atomic").await;
+        if reply.status != 201 {
+            assert_ne!(reply.slug(), "outcome-unknown");
+            break;
+        }
+    }
+    eventually(SOON, "not ready", async || (door.get("/readyz").await.status == 503).then_some(())).await;
+}

@@ -1,0 +1,81 @@
+//! Where the shop keeps its data: empty variables, and data folders with unusual names.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use testkit::Program;
+use tokio::process::Command;
+
+use crate::support::program::{self, READY_WITHIN};
+use crate::support::{Door, free_ports};
+
+const DATABASES: [&str; 4] = ["billing.db", "checkout.db", "gateway.db", "inventory.db"];
+
+/// Starts a shop in `dir`, uses it, and stops it.
+async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: impl AsyncFnOnce(Door)) {
+    let ports = free_ports();
+    let mut command = program::command(Path::new(data_dir), &ports);
+    command.current_dir(dir).envs(variables.iter().copied());
+    let mut shop = Program::spawn("last-ticket", command).unwrap();
+    shop.ready(READY_WITHIN).await;
+    work(Door::at(&ports)).await;
+    assert!(shop.terminate(Duration::from_secs(10)).await.success());
+}
+
+fn names_in(dir: &Path) -> Vec<OsString> {
+    dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_data_folder_can_have_any_name() {
+    let names: [&[u8]; 2] = [b"file:a %41 #b", b" what?mode=ro#%41\n\xff\xfe "];
+    for name in names.map(OsStr::from_bytes) {
+        let dir = tempfile::tempdir().unwrap();
+        run_in(dir.path(), name, &[], async |door| drop(door.event("gala", 1).await)).await;
+        assert_eq!(names_in(dir.path()), [name]);
+        assert!(DATABASES.iter().all(|file| dir.path().join(name).join(file).exists()), "{name:?}");
+        run_in(dir.path(), name, &[], async |door| drop(door.get("/v1/events/gala").await.is(200))).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_variable_counts_as_not_set() {
+    let dir = tempfile::tempdir().unwrap();
+    let names = [
+        "DATABASE_URL",
+        "REDIS_URL",
+        "ETCD_URLS",
+        "CONSUL_URL",
+        "LOCK_CLIENT_TOKEN_FILE",
+        "PRESENTER_TOKEN_FILE",
+    ];
+    run_in(dir.path(), OsStr::new("shop"), &names.map(|name| (name, "")), async |_| ()).await;
+    assert!(DATABASES.iter().all(|file| dir.path().join("shop").join(file).exists()));
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.args(["gateway", "--listen", "127.0.0.1:0"]).env("DATABASE_URL", "").current_dir(&dir);
+    Program::spawn("gateway", command).unwrap().ready(READY_WITHIN).await;
+    assert!(dir.path().join("data/gateway.db").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
+    let Some(db) = testkit::postgres().await else { return };
+    let server: sqlx::postgres::PgConnectOptions = db.url().parse().unwrap();
+    let (dir, port) = (tempfile::tempdir().unwrap(), server.get_port().to_string());
+    let url = format!("postgres://?dbname={}", server.get_database().unwrap());
+    let variables = [
+        ("DATABASE_URL", url.as_str()),
+        ("PGHOST", server.get_host()),
+        ("PGPORT", &port),
+        ("PGUSER", server.get_username()),
+        ("PGHOSTADDR", ""),
+        ("PGSSLMODE", ""),
+        ("PGOPTIONS", ""),
+    ];
+    run_in(dir.path(), OsStr::new("shop"), &variables, async |door| drop(door.event("gala", 1).await)).await;
+    let inventory = sqlx::PgPool::connect(&db.url_for("inventory")).await.unwrap();
+    sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
+}
