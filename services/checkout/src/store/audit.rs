@@ -30,9 +30,9 @@ const PURCHASES: &str = "
     left join fence f on f.name = p.buyer || $2 || p.idempotency_key
     where e.event_id = $1";
 
-/// Not all, because a row with its answer is several times as large as its record. Not one, because taking a row can wake
-/// the database's thread.
-const ROWS_AT_ONCE: usize = 1000;
+/// Few, so that the rows are decoded while they are in the processor's cache. Not one, because taking a row can wake the
+/// database's thread.
+const ROWS_AT_ONCE: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
 const CHUNKS_AT_ONCE: usize = 2;
 
@@ -73,7 +73,7 @@ impl Store {
         with_reader!(self.db, c => {
             let mut chunks = sqlx::query(PURCHASES).bind(event_id).bind("\n").fetch(c).try_chunks(ROWS_AT_ONCE);
             while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
-                // On other threads, because a chunk would keep purchases waiting for many milliseconds.
+                // On other threads, so that purchases do not wait for the audit.
                 let event_id = event_id.clone();
                 decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
                 collect(&mut decoding, CHUNKS_AT_ONCE, &mut records).await?;

@@ -33,7 +33,8 @@ use crate::{errors::cannot_write, migrate, pool::Pool, tx::SqliteTx, writer::Wri
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row wakes the thread.
-const ROWS_AHEAD: usize = 4096;
+/// But each value of a row has its own allocation, so thousands of rows do not fit into the processor's cache.
+const ROWS_AHEAD: usize = 128;
 /// Each connection is a thread.
 const READERS_MAX: u32 = 4;
 /// SQLite opens no file with a longer absolute path.
