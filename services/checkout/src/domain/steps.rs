@@ -135,7 +135,7 @@ fn failed(state: State, error: CallError) -> Outcome {
     match error {
         CallError::Unknown { .. } => Outcome::Unknown,
         CallError::Refused { problem, .. } if is_final => Outcome::Rejected(rejection(&problem)),
-        // For the buyer this is no conflict: nothing was done, and the same request can succeed.
+        // For the buyer this is not a conflict: nothing was done, and the same request can succeed.
         CallError::Refused { problem, .. } if problem.slug == STALE => Outcome::Busy(Rejection::new(
             "lock-unavailable",
             "the lock was lost during each try; no seats were held",
