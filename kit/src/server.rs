@@ -321,7 +321,8 @@ mod tests {
         let seats = Seats::new(1);
         let (seat, _next) = (seats.take().expect("there is room"), seats.take());
         let (stream, _) = accepted.expect("a connection");
-        serve_connection(stream, Router::new(), Arc::default(), CancellationToken::new(), seat).await;
+        let remote = Remote(stream.peer_addr().expect("it is connected"));
+        serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), seat).await;
         let mut answer = String::new();
         client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
         assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with('}'), "{answer}");
