@@ -86,6 +86,14 @@ impl Breakpoints {
         Ok(None)
     }
 
+    /// Whether valid orders make a request wait.
+    pub(crate) fn any(&self) -> bool {
+        self.names()
+            .values()
+            .map(watch::Sender::borrow)
+            .any(|state| state.is_valid() && !state.orders.wait_at.is_empty())
+    }
+
     pub(crate) fn find(&self, name: String) -> Controlled {
         Controlled { state: self.names().get(&name).cloned(), name }
     }

@@ -179,6 +179,12 @@ impl Faults {
         self.enabled
     }
 
+    /// Whether a request may be waiting at a breakpoint. All instances of a service get the same orders, so it can be in
+    /// another instance.
+    pub fn has_breakpoints(&self) -> bool {
+        self.breakpoints.any()
+    }
+
     /// Reaches a point: `faults.at(point, &context).scope(&id).on_pause(|| …).hit().await?`.
     pub fn at<'a>(&'a self, point: &'static str, request: impl Into<&'a RequestFault>) -> Hit<'a> {
         Hit { faults: self, point, request: request.into(), scope: None, on_pause: None }

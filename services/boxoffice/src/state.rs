@@ -16,7 +16,6 @@ use crate::domain::lab::LabView;
 use crate::domain::link::Link;
 use crate::domain::pages::Pages;
 use crate::domain::sales::Sales;
-use crate::domain::stepped::Stepped;
 use crate::domain::topology::Topology;
 use crate::upstream::{Instance, Upstream};
 use crate::workers::page_faults::PageFaults;
@@ -51,7 +50,6 @@ pub(crate) struct Inner {
     pub(crate) sales: Sales,
     pub(crate) room: Room,
     pub(crate) scenes: Scenes,
-    pub(crate) stepped: Stepped,
     /// When the presenter last cleared the stage.
     pub(crate) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
     pub(crate) pages: Pages,
@@ -94,7 +92,6 @@ impl AppState {
             sales: Sales::default(),
             room: Room::default(),
             scenes: Scenes::default(),
-            stepped: Stepped::default(),
             cleared_at: watch::Sender::default(),
             pages: Pages::default(),
             page_faults: PageFaults::default(),

@@ -10,6 +10,5 @@ pub(crate) mod round;
 pub(crate) mod route;
 pub(crate) mod sales;
 pub(crate) mod scene;
-pub(crate) mod stepped;
 pub(crate) mod topology;
 pub(crate) mod wait;

@@ -8,9 +8,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
-use ticketing_types::header::{
-    BREAKPOINTS, CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY,
-};
+use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
 use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
 use super::pass::pass;
@@ -56,11 +54,9 @@ pub(super) async fn buy(State(state): State<AppState>, request: Request) -> Resu
     let mut request = upstream::copy(request).await?;
     // Checkout says what is wrong with a body that cannot be read.
     let cart = extract::parse(&request.body).ok().map(|BuyTickets { items, .. }| items);
-    let _stepping = match &cart {
-        Some(cart) if request.headers.contains_key(BREAKPOINTS) => Some(state.stepped.add(cart.clone())),
-        Some(cart) => state.stepped.admit(cart, state.scenes.running_event().as_ref()).map(|()| None)?,
-        None => None,
-    };
+    if let Some(cart) = &cart {
+        state.scenes.admit(cart)?;
+    }
     if !request.headers.contains_key(LOCK_STRATEGY)
         && let Some((seats, money)) = cart.as_ref().and_then(room::strategies)
     {

@@ -2,10 +2,13 @@
 //!
 //! A refusal writes nothing, so it needs no lock. If 1,000 buyers want 100 seats, the first request that reads "no seat is free"
 //! notifies the waiters of its instance, and they leave the queue.
+//!
+//! A cart with several events waits in the queue of each. Behind a breakpoint, which can hold one lock for minutes, it would
+//! stop the sale of its other events. So while the presenter has breakpoints, such a cart waits only briefly.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::select_all;
 use guard::{Entry, GuardError};
@@ -19,6 +22,9 @@ use super::request::HoldRequest;
 
 /// With so many events, those without a waiter are forgotten.
 const EVENTS_MAX: usize = 10_000;
+
+/// How long a cart with several events waits for its locks while the presenter has breakpoints.
+const WAIT_BESIDE_BREAKPOINTS: Duration = Duration::from_millis(250);
 
 /// Returns the name of an event's lock.
 pub(crate) fn lock_name(id: &EventId) -> String {
@@ -39,6 +45,7 @@ impl Inventory {
         if matches!(request.strategy, Strategy::None | Strategy::Atomic | Strategy::Optimistic) {
             return Ok(Some(enter().await?));
         }
+        let can_block_others = names.len() > 1 && request.context.fault.controlled.is_none();
         loop {
             let Some(cart) = self.read(request, None).await? else { return Ok(None) };
             cart::price_if_available(&cart)?;
@@ -47,6 +54,7 @@ impl Inventory {
                 // Reads again: this request may be the retry of one that got a seat.
                 () = self.waiters.sold_out(&cart) => continue,
                 entry = enter() => entry?,
+                () = self.breakpoints_are_set(), if can_block_others => return Err(GuardError::WaitTimeout.into()),
             };
             // A new lock has an older token than the row only if the lock cluster has lost its data. The next one is higher.
             let newest = cart.iter().map(|event| event.stock.fencing_token).max().unwrap_or(0);
@@ -55,6 +63,16 @@ impl Inventory {
             }
             if Instant::now() >= deadline {
                 return Err(GuardError::WaitTimeout.into());
+            }
+        }
+    }
+
+    /// Completes when the presenter has breakpoints, and not before [`WAIT_BESIDE_BREAKPOINTS`].
+    async fn breakpoints_are_set(&self) {
+        loop {
+            tokio::time::sleep(WAIT_BESIDE_BREAKPOINTS).await;
+            if self.faults.has_breakpoints() {
+                return;
             }
         }
     }

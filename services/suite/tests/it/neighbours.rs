@@ -14,43 +14,57 @@ use crate::support::door::{Door, assert_kept, cart, send, try_send};
 
 const WITHIN: Duration = Duration::from_secs(20);
 
-/// Fails unless a cart with both events is refused, and `gala` is sold meanwhile.
-async fn assert_gala_sells_beside(door: &Door, stepped: &str) {
-    for events in [["gala", stepped], [stepped, "gala"]] {
-        let stranger = door.purchase("cart", &cart("stranger", "card_ok", &events)).timeout(WITHIN);
-        send(stranger).await.problem(503, "event-on-stage");
-    }
-    send(door.purchase(stepped, &cart("ann", "card_ok", &["gala"]))).await.is(201);
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_cart_queues_behind_a_breakpoint() {
+async fn no_stranger_buys_the_event_of_a_scene() {
     let suite = AllInOne::on_sqlite().await;
     let door = &suite.door;
     door.event("gala", 10).await;
     let started = scene::start(door, "sell-twice", "raft", "stable").await.is(200).body;
     scene::click(door, "aa").await;
     let event = started["scene"]["event_id"].as_str().unwrap();
-    assert_gala_sells_beside(door, event).await;
-    // It would take the seat that the scene is about.
-    let alone =
-        door.purchase("alone", &cart("stranger", "card_ok", &[event])).header("lock-strategy", "atomic");
-    send(alone).await.problem(503, "event-on-stage");
-
-    door.event("ball", 10).await;
-    let order = async |orders: Value| {
-        send(door.request(Method::PUT, "/v1/breakpoints/inventory.ana").json(&orders)).await.body
-    };
-    let wait = json!({ "wait_at": ["read"] });
-    order(wait.clone()).await;
-    let ana = door.purchase("k", &cart("ana", "card_ok", &["ball"])).header("breakpoints", "inventory.ana");
-    let ana = tokio::spawn(send(ana));
-    eventually(WITHIN, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(())).await;
-    assert_gala_sells_beside(door, "ball").await;
-    order(json!({})).await;
-    ana.await.unwrap().is(201);
-    send(door.purchase("cart", &cart("stranger", "card_ok", &["gala", "ball"]))).await.is(201);
+    for events in [&["gala", event][..], &[event, "gala"], &[event]] {
+        let stranger = door.purchase("cart", &cart("stranger", "card_ok", events)).timeout(WITHIN);
+        send(stranger).await.problem(503, "event-on-stage");
+    }
+    send(door.purchase("k", &cart("ann", "card_ok", &["gala"]))).await.is(201);
     suite.stop().await;
+}
+
+testkit::for_each_engine! {
+    async fn a_cart_behind_a_breakpoint_leaves_the_queue_of_its_other_event(db: TestDb) {
+        let has_row_locks = db.url().starts_with("postgres");
+        let suite = AllInOne::in_database(db).await;
+        suite.door.event("gala", 20).await;
+        suite.door.event("opera", 20).await;
+        for strategy in ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft") {
+            gala_sells_while_opera_is_at_a_breakpoint(&suite.door, strategy).await;
+        }
+        suite.stop().await;
+    }
+}
+
+async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) {
+    let buy = |buyer: &str, events: &[&str]| {
+        door.purchase(strategy, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
+    };
+    let name = format!("inventory.{strategy}");
+    let order = async |orders: Value| {
+        send(door.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(&orders)).await.body
+    };
+    let (wait, both) = (json!({ "wait_at": ["lock"] }), ["gala", "opera"]);
+    send(buy("earlier", &both)).await.is(201);
+    order(wait.clone()).await;
+    let ana = tokio::spawn(try_send(buy("ana", &["opera"]).header("breakpoints", &name)));
+    eventually(WITHIN, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(())).await;
+    // The purchase continues to wait without its client.
+    ana.abort();
+
+    send(buy("stranger", &both)).await.problem(503, "lock-wait-timeout");
+    send(buy("ann", &["gala"])).await.is(201);
+    send(buy("earlier", &both)).await.is(201);
+    assert!(order(wait).await.is_object(), "the purchase has left its breakpoint");
+    order(json!({})).await;
+    send(buy("stranger", &both)).await.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

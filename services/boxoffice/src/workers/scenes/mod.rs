@@ -14,8 +14,8 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use service_kit::{Problem, repeat};
-use ticketing_types::EventId;
 use ticketing_types::stepping::TIME_MAX;
+use ticketing_types::{Cart, EventId};
 use tokio::sync::{Mutex, watch};
 use utoipa::ToSchema;
 
@@ -28,6 +28,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long the response to an action waits for its step, and how often it asks.
 const STEP_WITHIN: Duration = Duration::from_secs(1);
 const STEP_POLL: Duration = Duration::from_millis(20);
+/// When a buyer may try the event of the scene again.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A scene ends after this time without an action.
 const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
 
@@ -69,10 +71,16 @@ impl Scenes {
         self.view.borrow().clone()
     }
 
-    /// Returns the event of the scene, until that has its result.
-    pub(crate) fn running_event(&self) -> Option<EventId> {
+    /// Refuses a cart with the event of a scene that has no result yet. It would take the seat that the scene is about, or wait
+    /// behind a breakpoint.
+    pub(crate) fn admit(&self, cart: &Cart) -> Result<(), Problem> {
         let view = self.view.borrow();
-        view.scene.as_ref().filter(|scene| scene.result.is_none()).map(|scene| scene.event_id.clone())
+        let Some(Scene { event_id, result: None, .. }) = &view.scene else { return Ok(()) };
+        if cart.lines().iter().all(|line| line.event_id != *event_id) {
+            return Ok(());
+        }
+        let detail = format!("the presenter sells {event_id} step by step; nothing was done");
+        Err(Problem::busy("event-on-stage", RETRY_AFTER).detail(detail).with("event_id", event_id))
     }
 
     /// Starts a scene on a new event, in place of the one before.
