@@ -1,6 +1,5 @@
 //! The guesses of the audience: will the challenge succeed?
 
-use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
@@ -62,16 +61,19 @@ impl Votes {
         Ok(())
     }
 
-    /// Drops the oldest vote of the address with the most votes, and there of the connection with the most. A limit per address
-    /// would refuse the phones of a room, which often share one.
+    /// Drops a vote of the address with the most votes, and there of the connection with the most. Of those it drops the newest
+    /// one with the more frequent guess. A limit per address would refuse the phones of a room, which often share one.
     fn drop_a_vote_of_the_busiest_client(&mut self) {
         let (mut by_address, mut by_connection) = (HashMap::new(), HashMap::new());
         for Ballot { from, .. } in &self.ballots {
             *by_address.entry(from.ip()).or_insert(0) += 1;
             *by_connection.entry(*from).or_insert(0) += 1;
         }
-        let votes_of = |from: SocketAddr| (by_address[&from.ip()], by_connection[&from]);
-        let busiest = (0..self.ballots.len()).min_by_key(|&at| Reverse(votes_of(self.ballots[at].from)));
+        let rank = |Ballot { from, guess, .. }: &Ballot| {
+            (by_address[&from.ip()], by_connection[from], if *guess { self.yes } else { self.no })
+        };
+        // Of equal ones, this is the last.
+        let busiest = (0..self.ballots.len()).max_by_key(|&at| rank(&self.ballots[at]));
         if let Some(at) = busiest {
             self.ballots.remove(at);
         }
@@ -94,6 +96,15 @@ mod tests {
         assert_eq!((votes.yes, votes.no), (1, VOTERS_MAX - 1));
         vote(&mut votes, VOTERS_MAX, true, ([10, 0, 0, 1], 1));
         assert_eq!((votes.yes, votes.no), (2, VOTERS_MAX - 2));
+    }
+
+    #[test]
+    fn behind_one_address_a_flood_replaces_neither_earlier_votes_nor_later_ones() {
+        let mut votes = Votes::default();
+        let phones = |voter| !(30..VOTERS_MAX + 30).contains(&voter);
+        (0..VOTERS_MAX + 40)
+            .for_each(|voter| vote(&mut votes, voter, phones(voter), ([10, 0, 0, 1], voter as u16)));
+        assert_eq!((votes.yes, votes.no), (40, VOTERS_MAX - 40));
     }
 
     #[test]
