@@ -54,6 +54,9 @@ pub struct AuditReport {
     pub available: i64,
     pub held: i64,
     pub sold: i64,
+    /// Cancelled tickets whose seats have become free again. They are not in `sold`.
+    #[serde(default)]
+    pub returned: i64,
     /// `sold − capacity` when positive.
     pub oversold: i64,
     /// Tickets that buyers who could pay were refused although seats were left.

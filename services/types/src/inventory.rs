@@ -133,8 +133,8 @@ pub struct Ticket {
     #[sqlx(rename = "ticket_id")]
     pub id: TicketId,
     pub event_id: EventId,
-    /// True if its purchase is cancelled, otherwise missing. Only `GET /v1/purchases/{id}` and a cancellation show it: a retry
-    /// gets the first answer.
+    /// True if its purchase is cancelled, otherwise missing. A retry gets the first answer, so it does not show a later
+    /// cancellation: `GET /v1/purchases/{id}` does.
     #[serde(default, skip_serializing_if = "Not::not")]
     #[sqlx(skip)]
     pub invalid: bool,

@@ -16,6 +16,7 @@ const EVENTS_SHOWN: usize = 3;
 /// What a run has added to its events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Added {
+    /// Also tickets that were cancelled later.
     pub(super) sold: i64,
     pub(super) oversold: i64,
     pub(super) double_charged: i64,
@@ -25,7 +26,7 @@ impl Added {
     pub(super) fn to(events: &[Audited]) -> Self {
         let sum = |of: fn(&AuditReport) -> i64| events.iter().map(|event| event.growth(of)).sum();
         Self {
-            sold: sum(|a| a.sold),
+            sold: sum(|a| a.sold + a.returned),
             oversold: sum(|a| a.oversold),
             double_charged: sum(|a| a.double_charged),
         }

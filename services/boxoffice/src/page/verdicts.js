@@ -80,7 +80,7 @@ export function sideBySide(sales, sideOf) {
 
 /**
  * @typedef {object} Room the answer to `GET /v1/room`
- * @property {Record<"capacity" | "available" | "held" | "sold", number>} event
+ * @property {Record<"capacity" | "available" | "held" | "sold" | "returned", number>} event
  * @property {string} read_at
  * @property {boolean} is_protected
  * @property {number} counted
@@ -97,7 +97,8 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
   const { capacity, available, held, sold } = event;
   // A write that has overwritten another one leaves too many seats in the sum.
   const addsUp = available + held + sold === capacity && sold <= capacity;
-  const number = timings.available_read ? capacity - timings.available_read + 1 : undefined;
+  // Once a seat has returned, the number that was read does not name a seat.
+  const number = timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
   const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
   // Here two purchases read the same number only if a seat became free again between them.

@@ -66,10 +66,13 @@ impl Kept {
         let millis = |at: DateTime<Utc>| at.timestamp_millis();
         let event = events.pop().filter(|event| Some(millis(event.created_at)) >= cleared_at.map(millis));
         let event_id = event.as_ref().map(|event| event.id.clone());
-        if self.event_id != event_id {
+        // Once a seat has returned, the number that a purchase has read does not name its seat.
+        let has_returns = event.as_ref().is_some_and(|event| event.returned > 0);
+        if self.event_id != event_id || has_returns {
             (self.event_id, self.tally) = (event_id, Tally::default());
         }
         if let Some(event) = &event
+            && !has_returns
             && (self.tally.tickets + 1..=TICKETS_MAX).contains(&event.sold)
         {
             // If this fails, `counted` shows it.

@@ -59,3 +59,17 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
     let room = door.json("/v1/room").await;
     assert_eq!((&room["event"], &room["repeated"]), (&Value::Null, &json!([])), "{room}");
 }
+
+#[tokio::test]
+async fn no_seat_is_counted_after_one_has_returned() {
+    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 0, "held": 0, "sold": 5,
+        "returned": 1, "oversold": 0, "availability": "sold_out", "price": {"amount_minor": 1, "currency": "EUR"},
+        "created_at": "2020-01-01T00:00:00Z"});
+    let services =
+        Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
+    let urls = || vec![services.url()];
+    let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+    let room = door.json("/v1/room").await;
+    assert_eq!((&room["counted"], &room["repeated"]), (&json!(0), &json!([])), "{room}");
+    assert_eq!(services.count("GET /v1/audit-records"), 0);
+}

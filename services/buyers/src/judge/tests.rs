@@ -33,6 +33,7 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
         double_charged: 0,
         charged_without_ticket: 0,
         ticket_without_charge: 0,
+        returned: 0,
         stale_tokens_rejected: 0,
         invariants: AUDITED.into_iter().map(|name| (name.to_owned(), kept())).collect(),
         verdict: Verdict::Pass,

@@ -139,7 +139,7 @@ impl Checkout {
         if purchase.answer_status.is_some() || purchase.saga.status() == PurchaseStatus::Pending {
             return;
         }
-        purchase.timings.total_ms = (at - purchase.created_at).num_milliseconds() as f64;
+        purchase.timings.total_ms = (at - purchase.created_at).num_milliseconds().max(0) as f64;
         if let Some((status, body)) = (self.answer_of)(purchase) {
             (purchase.answer_status, purchase.answer_body) = (Some(status.into()), Some(body));
         }

@@ -138,7 +138,9 @@ impl Purchase {
     }
 
     pub fn view(&self) -> PurchaseView {
-        let ticket = |ticket: &Ticket| Ticket { invalid: self.saga.has_invalid_tickets(), ..ticket.clone() };
+        // A purchase that is cancelled during its confirmation gets its first answer before its refund begins.
+        let invalid = self.cancel_requested || self.saga.has_invalid_tickets();
+        let ticket = |ticket: &Ticket| Ticket { invalid, ..ticket.clone() };
         PurchaseView {
             id: self.id.clone(),
             status: self.saga.status(),

@@ -13,7 +13,8 @@ use sqlx::FromRow;
 use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
 };
-use ticketing_types::{Buyer, Currency, EventId, Line, Money, PurchaseId};
+use ticketing_types::inventory::Ticket;
+use ticketing_types::{Buyer, Currency, EventId, Line, Money, PurchaseId, TicketId};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Store;
@@ -117,6 +118,10 @@ where
     Ok(CheckoutRecords { purchases, conflicts })
 }
 
+fn seat(ticket: &Ticket) -> (&TicketId, &EventId) {
+    (&ticket.id, &ticket.event_id)
+}
+
 impl Row {
     fn conflict(&self, event_id: &EventId) -> Option<&'static str> {
         let Purchase { order, saga, .. } = &self.purchase;
@@ -158,10 +163,13 @@ impl Row {
             });
         }
         // The first answer stays, also after a cancellation. The answers of version 0.1 lack the charge strategy.
+        let is_cancelled = self.status == PurchaseStatus::Cancelled || self.purchase.cancel_requested;
         *answer_status == Some(SOLD)
             && serde_json::from_str(body).is_ok_and(|sold: PurchaseView| {
                 (&sold.id, sold.status, &sold.buyer) == (id, PurchaseStatus::Completed, &order.buyer)
-                    && (&sold.items, sold.tickets.as_slice()) == (&order.items, saga.tickets())
+                    && sold.items == order.items
+                    && sold.tickets.iter().map(seat).eq(saga.tickets().iter().map(seat))
+                    && (is_cancelled || sold.tickets.iter().all(|ticket| !ticket.invalid))
                     && sold.amount == saga.amount()
                     && sold.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy)
             })

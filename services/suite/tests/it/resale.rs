@@ -9,7 +9,7 @@ use ticketing_types::Strategy;
 
 use crate::mixed::Rivals;
 use crate::support::AllInOne;
-use crate::support::door::{Door, assert_kept, cart, send};
+use crate::support::door::{Door, assert_kept, cart, send, try_send};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const SEATS: usize = 8;
@@ -53,6 +53,22 @@ testkit::for_each_engine! {
         for event in [again, once] {
             assert_kept(&door.at_rest(&event, WITHIN).await);
         }
+        suite.stop().await;
+    }
+
+    async fn a_purchase_that_is_cancelled_before_its_answer_gets_no_valid_ticket(db: TestDb) {
+        let suite = AllInOne::in_database(db).await;
+        let door = &suite.door;
+        let event = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
+        let request = || door.purchase("k", &cart("ann", "card_ok", &["again"]));
+        let first = tokio::spawn(try_send(request().header("fault", "checkout.after-confirm=delay=300s")));
+        eventually(WITHIN, "the tickets", async || (door.fired("checkout.after-confirm").await > 0).then_some(())).await;
+        door.cancel(&door.purchase_of("ann").await.unwrap()["id"]).await.is(200);
+        assert_eq!(send(request()).await.is(201).body["tickets"][0]["invalid"], true);
+        let audit = door.at_rest(&event, WITHIN).await;
+        assert_kept(&audit);
+        assert_eq!((audit.sold, audit.returned), (0, 1));
+        first.abort();
         suite.stop().await;
     }
 

@@ -89,3 +89,9 @@ fn a_run_answers_for_what_it_has_added_and_earlier_damage_is_named() {
 fn a_run_without_an_audit_is_unknown() {
     assert_eq!(judge(&[], Promises { seats: true, purchases: true, charges: true }, false).0, Unknown);
 }
+
+#[test]
+fn a_ticket_whose_seat_has_returned_counts_as_sold() {
+    let after = AuditReport { returned: 10, ..audit(Added::default(), false) };
+    assert_eq!(Added::to(&[Audited { before: Before::New, after }]).sold, 10);
+}

@@ -57,6 +57,7 @@ pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -
         available: stock.map_or(0, |stock| stock.available),
         held: stock.map_or(0, |stock| stock.held),
         sold,
+        returned: stock.map_or(0, |stock| stock.returned),
         oversold: (sold - capacity).max(0),
         undersold: view.undersold(),
         purchases: counts(view.purchases()),

@@ -68,6 +68,7 @@ impl Purchase {
                 "{name}"
             );
             assert_eq!(answer.body["tickets"].as_array().unwrap().len(), 1, "{name}");
+            assert!(answer.body["timings"]["total_ms"].as_f64().unwrap() >= 0.0, "{name}");
         }
         purchase
     }
