@@ -159,6 +159,9 @@ impl fmt::Display for Cause {
             {
                 f.write_str("the password has a character that SASLprep (RFC 4013) does not allow")
             }
+            Self::Failed(error) if error.to_string().contains("CaUsedAsEndEntity") => f.write_str(
+                "the server's certificate is that of a CA, and cannot be checked; give the server one with CA:FALSE",
+            ),
             Self::Failed(error) => error.fmt(f),
             Self::NoAnswer(limit) => write!(f, "the server did not answer within {limit:.0?}"),
             Self::ReadOnly => f.write_str(READ_ONLY),

@@ -21,10 +21,10 @@ impl<'a> Tls<'a> {
         key: Option<&'a str>,
     ) -> anyhow::Result<Self> {
         ensure!(root != Some("system"), "sslrootcert=system is not supported; name the file of the CA");
-        let mode = match mode.unwrap_or("prefer").parse() {
-            Ok(PgSslMode::Require) if root.is_some_and(exists) => PgSslMode::VerifyCa,
-            Ok(mode) => mode,
-            Err(_) => bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full"),
+        // Unlike in psql, a root certificate does not make `require` check the server's: the driver refuses a certificate that
+        // is its own CA, with which many servers run.
+        let Ok(mode) = mode.unwrap_or("prefer").parse() else {
+            bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full");
         };
         Ok(Self { mode, root, certificate, key })
     }

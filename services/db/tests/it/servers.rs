@@ -29,12 +29,14 @@ async fn a_url_can_require_tls() {
     let has_tls: bool = with_reader!(db, c => sqlx::query_scalar(HAS_TLS).fetch_one(c).await).unwrap();
     assert!(has_tls);
 
-    // As in psql, a root certificate makes `require` check the server's certificate.
+    // Only the modes that begin with `verify` check the server's certificate.
     let other = tempfile::tempdir().unwrap();
     let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout key -out root";
     let mut openssl = std::process::Command::new("openssl");
     assert!(openssl.args(request.split(' ')).current_dir(&other).output().unwrap().status.success());
-    let refusal = refusal(&format!("{url}&sslrootcert={}/root", other.path().display())).await;
+    let foreign = format!("sslrootcert={}/root", other.path().display());
+    Db::connect(&format!("{url}&{foreign}"), MIGRATIONS).await.unwrap();
+    let refusal = refusal(&format!("{plain}?sslmode=verify-ca&{foreign}")).await;
     assert!(refusal.contains("certificate"), "{refusal}");
 
     let root = format!("{}/server.crt", ask(&admin, "show data_directory").await);
