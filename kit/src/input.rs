@@ -21,7 +21,7 @@ pub fn http_url(text: &str) -> Result<String, String> {
     let url = Url::parse(&with_scheme("http", text)).ok();
     match url.filter(|url| matches!(url.scheme(), "http" | "https")) {
         Some(url) => Ok(url.as_str().trim_end_matches('/').to_owned()),
-        None => Err(format!("{:?} is not a URL such as http://HOST:PORT", without_password(text))),
+        None => Err(format!("{:?} is not a URL such as http://HOST:PORT", without_cut_password(text))),
     }
 }
 
@@ -29,6 +29,15 @@ pub fn http_url(text: &str) -> Result<String, String> {
 pub fn with_scheme(scheme: &str, url: &str) -> String {
     let url = url.trim();
     if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
+}
+
+/// Also hides what follows a host or a user: a list is split at commas, so `http://me:se,cret@host` arrives in two parts.
+fn without_cut_password(text: &str) -> String {
+    let colon = text
+        .match_indices(':')
+        .map(|(at, _)| at)
+        .find(|&at| !text.contains('@') && !text[at..].starts_with("://"));
+    without_password(&colon.map_or(text.to_owned(), |at| format!("{}:***", &text[..at])))
 }
 
 /// Hides the passwords of a URL, for messages.
@@ -100,5 +109,13 @@ mod tests {
         ] {
             assert_eq!(without_password(url), shown);
         }
+    }
+
+    #[test]
+    fn a_password_that_a_comma_has_cut_is_not_shown() {
+        assert_eq!(
+            http_url("http://me:secret").unwrap_err(),
+            r#""http://me:***" is not a URL such as http://HOST:PORT"#
+        );
     }
 }

@@ -94,7 +94,7 @@ fn report(error: &anyhow::Error) -> ExitCode {
         // Like a program that SIGPIPE has ended, because its reader is gone.
         return ExitCode::from(128 + 13);
     }
-    errln!("lockctl: {error:#}");
+    errln!("lockctl: {}", show::without_passwords(&format!("{error:#}")));
     match error.downcast_ref::<LockError>() {
         Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(75),
         Some(LockError::Unavailable { .. }) => ExitCode::from(69),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kit_output::errln;
 use lock_api::{ClusterStatus, Lock, Role};
 use lock_client::{ClusterClient, LockError};
+use service_kit::input::without_password;
 
 use crate::out::{say, say_json, say_line};
 use crate::table::{Table, known, printable};
@@ -98,7 +99,9 @@ pub(crate) async fn status(cluster: &ClusterClient, json: bool) -> anyhow::Resul
             .iter()
             .map(|(url, answer)| match answer {
                 Ok(status) => serde_json::json!({ "url": url, "status": status }),
-                Err(error) => serde_json::json!({ "url": url, "error": error.to_string() }),
+                Err(error) => {
+                    serde_json::json!({ "url": url, "error": without_passwords(&error.to_string()) })
+                }
             })
             .collect();
         say_json(&nodes)?;
@@ -111,6 +114,12 @@ pub(crate) async fn status(cluster: &ClusterClient, json: bool) -> anyhow::Resul
         (false, Some(refused)) => Err(refused.clone().into()),
         (false, None) => Ok(ExitCode::from(69)),
     }
+}
+
+/// Hides the password of each URL in a message.
+pub(crate) fn without_passwords(message: &str) -> String {
+    let hide = |word: &str| if word.contains("://") { without_password(word) } else { word.to_owned() };
+    message.split(' ').map(hide).collect::<Vec<_>>().join(" ")
 }
 
 fn status_table(answers: &[(String, Result<ClusterStatus, LockError>)]) -> Table {
@@ -158,7 +167,7 @@ fn cluster(status: &ClusterStatus) -> String {
 async fn ask_all(cluster: &ClusterClient) -> Vec<(String, Result<ClusterStatus, LockError>)> {
     let mut answers = Vec::new();
     for url in cluster.urls() {
-        answers.push((url.to_owned(), cluster.status_of(url).await));
+        answers.push((without_password(url), cluster.status_of(url).await));
     }
     answers
 }

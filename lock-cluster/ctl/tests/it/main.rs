@@ -8,6 +8,7 @@ mod input;
 mod lock;
 mod lost;
 mod operate;
+mod passwords;
 mod refusals;
 mod signals;
 mod status;
