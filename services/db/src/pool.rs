@@ -153,6 +153,11 @@ impl<C: Connection> Pool<C> {
         }
     }
 
+    /// Whether no connection is open.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.idle().is_empty() && self.free.available_permits() == self.connections_max as usize
+    }
+
     pub(crate) fn close_idle(&self) {
         self.idle().clear();
     }

@@ -155,7 +155,13 @@ impl Suite {
             for node in nodes {
                 ready::wait(&format!("http://{}", node.client_addr), READY_WITHIN).await?;
             }
-            ready::wait(&self.front_door(), READY_WITHIN).await
+            let ready = ready::wait(&self.front_door(), READY_WITHIN).await;
+            // The front door only knows which service is not ready. That service knows why.
+            for (name, service) in self.services.iter().filter(|_| ready.is_err()) {
+                let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
+                why.with_context(|| format!("{name} is not ready"))?;
+            }
+            ready
         };
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
     }
@@ -172,6 +178,12 @@ impl Suite {
 /// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
 async fn check_stores(config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
+    let has_server = config.database_url.as_ref().is_some_and(|url| !url.trim().is_empty());
+    if has_server && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {
+        tracing::warn!(
+            "PGDATABASE has no effect; for databases of its own, end the shop's database URL with a name"
+        );
+    }
     for (service, migrations) in [
         (config.gateway().service, card_gateway::MIGRATIONS),
         (config.inventory(0).service, inventory::MIGRATIONS),

@@ -132,7 +132,9 @@ impl Identity {
     }
 
     pub(crate) fn has_log(dir: &Path) -> bool {
-        fs::read_dir(dir.join(LOG)).is_ok_and(|mut files| files.next().is_some())
+        // The library's file `LOCK` has no records.
+        let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten();
+        files.map(|file| file.file_name()).any(|name| name != "LOCK")
     }
 
     /// Notes that the directory has today's format.

@@ -62,6 +62,7 @@ impl PostgresDb {
         // Instances that start together wait for the one that migrates, however long that takes.
         migrating.run("set lock_timeout = 0").await?;
         explain_long_name(migrate::run(&mut migrating, migrator).await, &hosts)?;
+        check_rights(&mut migrating).await?;
         migrating.close().await?;
 
         let hosts = Arc::new(
@@ -101,24 +102,38 @@ impl PostgresDb {
         &self.writers
     }
 
-    /// Checks that the server accepts writes. That is one query, unless a write was refused.
+    /// Checks that the server accepts writes. That is one query, unless a write was refused or no writer is connected.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
-        const IS_READ_ONLY: &str = "select current_setting('transaction_read_only') = 'on'";
+        const STATE: &str = "select current_setting('transaction_read_only') = 'on',
+            current_setting('synchronous_standby_names') <> '' and exists (
+                select from pg_stat_activity where wait_event = 'SyncRep' and state_change < now() - interval '5 seconds')";
         /// Needs room on the disk, and leaves nothing.
         const TRIAL: &str =
             "begin; create table last_ticket_trial as select generate_series(1, 1000); rollback";
 
-        if crate::__read!(self, c => sqlx::query_scalar(IS_READ_ONLY).fetch_one(c).await)? {
+        let (is_read_only, lacks_standby) =
+            crate::__read!(self, c => sqlx::query_as(STATE).fetch_one(c).await)?;
+        if lacks_standby {
+            return Err(cannot_write("commits wait for a synchronous standby that does not answer"));
+        }
+        if is_read_only {
             // Older sessions may still write. They would sell in a service that is not ready.
             self.writers.close_idle();
             return Err(cannot_write(READ_ONLY));
         }
         if self.writers.has_refused() {
             let mut lent = self.writers.lend().await?;
-            let tried = __in_time(lent.connection().run(TRIAL)).await;
+            let tried = __in_time(async {
+                lent.connection().run(TRIAL).await?;
+                check_rights(lent.connection()).await
+            })
+            .await;
             lent.end(tried.is_ok());
             tried?;
             self.writers.set_refused(false);
+        } else if self.writers.is_empty() {
+            // The server may have no connection left for it.
+            self.writers.lend().await?.end(true);
         }
         Ok(())
     }
@@ -146,6 +161,18 @@ async fn use_schema(connection: &mut PgConnection) -> anyhow::Result<String> {
     let schema = settings::schema(connection).await?;
     connection.run(AssertSqlSafe(format!("set search_path = {schema}"))).await?;
     Ok(schema)
+}
+
+/// Fails if the role may not add rows to a table of the service. Those tables have the owner of the migrations' history.
+async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
+    const SQL: &str = "select own.relname::text from pg_class as history join pg_class as own using (relnamespace, relowner)
+        where history.oid = to_regclass($1) and own.oid <> history.oid and own.relkind = 'r'
+          and not has_table_privilege(own.oid, 'insert')
+          and not exists (select from pg_depend where objid = own.oid and deptype = 'e') order by 1 limit 1";
+    match sqlx::query_scalar::<_, String>(SQL).bind(migrate::HISTORY).fetch_optional(connection).await? {
+        Some(table) => Err(cannot_write(format!("this role may not write to the table {table}; grant that"))),
+        None => Ok(()),
+    }
 }
 
 /// With a long prefix, all services get the same database.

@@ -53,6 +53,7 @@ pub struct SqliteDb {
 impl SqliteDb {
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
         let path = absolute_path_of(url)?;
+        room::check_rights(&path)?;
         if has_unused_query(url) {
             tracing::warn!(file = %path.display(), "the query of a SQLite URL has no effect");
         }

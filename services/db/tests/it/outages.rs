@@ -135,3 +135,49 @@ async fn of_several_hosts_the_one_that_accepts_writes_is_used_also_after_a_failo
     assert_eq!(ports().await.unwrap(), [i32::from(one.port()); 2]);
     db.ping().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
+    let Some(database) = testkit::own_postgres().await else { return };
+    connect(database.url()).await.close().await;
+    let rights = "create role shop login; grant all on schema public to shop; grant all on all tables in schema public to shop";
+    run(database.url(), rights).await;
+    let url = format!("{}?user=shop", database.url());
+    let db = connect(&url).await;
+
+    // The only connection is the one that reads.
+    run(database.url(), "alter role shop connection limit 1").await;
+    eventually(SOON, "the limit of connections", async || {
+        db.ping().await.err().filter(|error| error.to_string().contains("too many connections"))
+    })
+    .await;
+    run(database.url(), "alter role shop connection limit -1").await;
+    db.ping().await.unwrap();
+
+    run(database.url(), "revoke insert on account from shop").await;
+    New::of("ana", 0).insert(&db).await.unwrap_err();
+    for why in [db.ping().await.unwrap_err().to_string(), refusal(&url).await] {
+        assert!(why.contains("may not write to the table account"), "{why}");
+    }
+    run(database.url(), "grant insert on account to shop").await;
+    db.ping().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
+    let Some(database) = testkit::own_postgres().await else { return };
+    let db = connect(database.url()).await;
+    New::of("ana", 0).insert(&db).await.unwrap();
+    let standby = async |name: &str| {
+        let set = format!("alter system set synchronous_standby_names = '{name}'");
+        database.administer(&[&set, "select pg_reload_conf()"]).await;
+    };
+    standby("gone").await;
+    let writer = db.clone();
+    let writes = tokio::spawn(async move { while write(&writer).await.is_ok() {} });
+    let why = eventually(SOON, "a failed check", async || db.ping().await.err()).await;
+    assert!(why.to_string().contains("synchronous standby"), "{why}");
+    writes.abort();
+    standby("").await;
+    eventually(SOON, "readiness", async || db.ping().await.ok()).await;
+}

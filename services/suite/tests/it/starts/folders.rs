@@ -1,6 +1,7 @@
 //! Data folders that are damaged, unfinished or in use.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use last_ticket::Ports;
@@ -57,6 +58,7 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
         ("rm -r lock-node-1 lock-node-2", "lock-node-2 is missing"),
         ("rm -r lock-node-3/*", "lock-node-3 is missing or empty"),
         ("rm -r lock-node-2/log", "lock-node-2 has lost"),
+        ("rm lock-node-?/log/*.wal", "lock-node-1 has lost"),
         ("rm lock-node-2/identity", "lock-node-2 has lost"),
         (
             "sed 's/^cluster ......../cluster 00000000/' ../copy/lock-node-3/identity >lock-node-3/identity",
@@ -109,4 +111,23 @@ async fn a_second_shop_in_the_same_folder_is_refused_and_the_first_continues() {
     door.event("gala", 1).await;
     buy(&door, "ana").await;
     first.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_file_that_cannot_be_written_is_named() {
+    let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let dir = temp.path().join("shop");
+    sell_one(&dir, &ports).await;
+    let mut start = program::command(&dir, &ports);
+    if fs::metadata(&dir).unwrap().uid() == 0 {
+        // Root may write to each file. Another user may not reach the program where it was built.
+        let copy = temp.path().join("last-ticket");
+        shell(&format!("cp '{}' . && chmod -R a+rwX .", env!("CARGO_BIN_EXE_last-ticket")), temp.path())
+            .await;
+        let as_root = std::mem::replace(&mut start, Command::new(copy));
+        start.args(as_root.as_std().get_args()).uid(65534).gid(65534);
+    }
+    shell("chmod 444 inventory.db", &dir).await;
+    let error = refusal(&mut start).await;
+    assert!(error.contains("cannot write to") && error.contains("inventory.db"), "{error}");
 }
