@@ -181,7 +181,7 @@ async fn check_stores(config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Res
     let has_server = config.database_url.as_ref().is_some_and(|url| !url.trim().is_empty());
     if has_server && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {
         tracing::warn!(
-            "PGDATABASE has no effect; for databases of its own, end the shop's database URL with a name"
+            "PGDATABASE has no effect; for separate databases, end the shop's database URL with a name"
         );
     }
     for (service, migrations) in [
