@@ -12,6 +12,7 @@ use crate::Guards;
 
 /// The servers of the strategies `redis`, `etcd` and `consul`. A strategy without its server is not available.
 #[derive(Debug, Clone, Default, clap::Args)]
+#[allow(rustdoc::broken_intra_doc_links, reason = "the brackets mark an optional part in --help")]
 pub struct RivalArgs {
     /// Redis server for the strategy `redis` (redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS)
     #[arg(long, env = "REDIS_URL", hide_env_values = true)]
