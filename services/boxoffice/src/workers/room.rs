@@ -84,7 +84,7 @@ impl Kept {
     }
 }
 
-/// Adds the purchases that have got tickets since the last count. The seat of a cancelled one stays sold.
+/// Adds the purchases that have got tickets since the last count. Cancelled ones count, because no seat has returned.
 async fn count(state: &AppState, room: &EventView, tally: &mut Tally) -> Result<(), Problem> {
     #[derive(Deserialize)]
     struct Records {

@@ -31,7 +31,7 @@ const PURCHASES: &str = "
     left join fence f on f.name = p.buyer || $2 || p.idempotency_key
     where e.event_id = $1";
 
-/// Few, so that the rows are decoded while they are in the processor's cache. Not one, because taking a row can wake the
+/// Few, because the audit on SQLite took more processor time with a thousand. Not one, because taking a row can wake the
 /// database's thread.
 const ROWS_AT_ONCE: usize = 64;
 /// Chunks that are decoded while the next one is fetched.

@@ -33,7 +33,7 @@ use crate::{errors::cannot_write, migrate, pool::Pool, tx::SqliteTx, writer::Wri
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row wakes the thread.
-/// But each value of a row has its own allocation, so thousands of rows do not fit into the processor's cache.
+/// But each value is allocated on that thread and freed on another, which was slower with thousands of rows ahead.
 const ROWS_AHEAD: usize = 128;
 /// Each connection is a thread.
 const READERS_MAX: u32 = 4;
