@@ -2,7 +2,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
-#[path = "../../../services/buyers/tests/it/toy.rs"]
+#[path = "../../../libs/buyers/tests/it/toy.rs"]
 #[allow(dead_code, reason = "the tests of `buyers` need more defects")]
 mod toy;
 

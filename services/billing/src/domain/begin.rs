@@ -2,7 +2,7 @@
 //!
 //! A request is delivered twice, and the copies arrive at two instances. Both read "this payment does not exist", both save
 //! it, and both charge the card. The section is the same under every charge strategy. What differs is the lock around it, and
-//! what the write checks: `services/guard/src/fence.rs` has the SQL.
+//! what the write checks: `libs/guard/src/fence.rs` has the SQL.
 
 use guard::{Client, fence};
 

@@ -11,7 +11,7 @@ use crate::stub::{Door, config};
 #[tokio::test]
 async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
     let mut names = BTreeSet::new();
-    for folder in ["kit", "services", "lock-cluster/node"] {
+    for folder in ["libs", "services", "lock-cluster/node"] {
         add_names_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder), &mut names);
     }
     // The error for an unknown variant lists all variants.

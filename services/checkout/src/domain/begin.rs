@@ -2,7 +2,7 @@
 //!
 //! A buyer clicks twice, and two requests with the same key arrive at two instances. Both read "no purchase has this key",
 //! both save a purchase, and the buyer pays twice. The section is the same under every charge strategy. What differs is the
-//! lock around it, and what the write checks: `services/guard/src/fence.rs` has the SQL. The breakpoints do nothing unless
+//! lock around it, and what the write checks: `libs/guard/src/fence.rs` has the SQL. The breakpoints do nothing unless
 //! the page runs this request step by step.
 
 use guard::{Client, fence};
