@@ -1,6 +1,6 @@
-//! Today's programs against what earlier releases stored and offered. `fixtures/make` has recorded that.
+//! Today's programs against what earlier releases stored and offered. `tests/releases/make` has recorded that.
 //!
-//! To add a release, run `fixtures/make` with its programs, and add a line at the end of this file.
+//! To add a release, run `tests/releases/make` with its programs, and add a line at the end of this file.
 
 pub(crate) mod data;
 mod interface;
@@ -17,7 +17,7 @@ pub(crate) struct Release(pub(crate) &'static str);
 
 impl Release {
     fn file(self, name: &str) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fixtures").join(self.0).join(name)
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").join(self.0).join(name)
     }
 
     /// Unpacks an archive into a new folder.
