@@ -14,6 +14,8 @@ import sys
 import time
 from pathlib import Path
 
+PROGRAMS = Path(__file__).resolve().parent.parent / "exercises/python"
+
 
 def measure(command: list[str], status: int, runs: int) -> tuple[list[float], bool]:
     """Returns the seconds of each run, and whether all had this status and the same output."""
@@ -40,7 +42,7 @@ def main() -> int:
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     print(f"| program | median | slowest | {args.runs} runs |\n|---|---:|---:|---|")
     all_good = True
-    for file in sorted(Path(__file__).with_name("python").glob("0*.py"), key=lambda file: file.stem):
+    for file in sorted(PROGRAMS.glob("0*.py"), key=lambda file: file.stem):
         status, limit = (0, 20) if file.stem.endswith("solution") else (1, 3)
         command = [args.program, "exercise", file.name[:2], "--", *shlex.split(args.python), str(file)]
         seconds, is_right = measure(command, status, args.runs)
