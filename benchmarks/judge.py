@@ -14,7 +14,7 @@ import sys
 import time
 from pathlib import Path
 
-PROGRAMS = Path(__file__).resolve().parent.parent / "exercises/python"
+PROGRAMS = Path(__file__).resolve().parent.parent / "workshop/exercises/python"
 
 
 def measure(command: list[str], status: int, runs: int) -> tuple[list[float], bool]:

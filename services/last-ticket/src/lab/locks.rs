@@ -108,11 +108,11 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
     Ok(begun.elapsed())
 }
 
-/// Kills `docs/workshop/article.go` while it has the lock, and returns how long its next run waits. The error says what to
+/// Kills `workshop/labs/article.go` while it has the lock, and returns how long its next run waits. The error says what to
 /// install.
 async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("article.go"), include_str!("../../workshop/article.go"))?;
+    std::fs::write(folder.path().join("article.go"), include_str!("../../../../workshop/labs/article.go"))?;
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;

@@ -1,7 +1,7 @@
 //! `last-ticket lab N`: the labs of the workshop.
 //!
 //! A lab asks a question, runs its experiment against a shop, prints what happened without and with the protection, and
-//! explains it. Title, question and explanation come from the pages in `docs/workshop`. The result of the experiment
+//! explains it. Title, question and explanation come from the pages in `workshop/labs`. The result of the experiment
 //! decides which answer is right.
 //!
 //! | module | what it has |

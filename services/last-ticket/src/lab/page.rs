@@ -1,17 +1,17 @@
-//! Reads the pages of the labs. `docs/workshop/en/lab-01.md` shows their form: a title, the question, the guesses, and the
+//! Reads the pages of the labs. `workshop/labs/en/lab-01.md` shows their form: a title, the question, the guesses, and the
 //! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the languages.
 
 use super::words::Lang;
 
 /// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
-const SOURCE: &str = "source docs/workshop/by-hand.sh";
-const FUNCTIONS: &str = include_str!("../../workshop/by-hand.sh");
+const SOURCE: &str = "source workshop/labs/by-hand.sh";
+const FUNCTIONS: &str = include_str!("../../../../workshop/labs/by-hand.sh");
 
 macro_rules! pages {
     ($($file:literal)+) => {
         [$([
-            include_str!(concat!("../../workshop/en/", $file)),
-            include_str!(concat!("../../workshop/es/", $file)),
+            include_str!(concat!("../../../../workshop/labs/en/", $file)),
+            include_str!(concat!("../../../../workshop/labs/es/", $file)),
         ]),+]
     };
 }

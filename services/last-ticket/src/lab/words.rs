@@ -109,6 +109,6 @@ words! {
     AFTER_RECONNECTING: "The entries of the new leader replace them. Press Enter for the answer.",
         "Las entradas del líder nuevo las reemplazan. Pulsa Enter para ver la respuesta.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
-    GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in docs/workshop/en/lab-11.md.",
-        "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en docs/workshop/es/lab-11.md.";
+    GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
+        "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";
 }

@@ -1,4 +1,4 @@
-//! `last-ticket exercise` reaches the judge. The judge has its own tests in `exercises/`.
+//! `last-ticket exercise` reaches the judge. The judge has its own tests in `workshop/exercises/`.
 
 use std::process::Command;
 
