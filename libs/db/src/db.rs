@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 use futures::future::BoxFuture;
 use service_kit::Attempts;
 use service_kit::input::{with_scheme, without_password};
-use sqlx::migrate::Migrator;
+use ticketing_migrations::Migrations;
 use tokio::time::timeout;
 
 use crate::{
@@ -24,19 +24,6 @@ use crate::{
 const TRIES_MAX: u32 = 5;
 /// How long the statements of a transaction may take. On SQLite all other writes wait for them.
 const WORK_MAX: Duration = Duration::from_secs(5);
-
-/// The migrations of a service, in the SQL of each engine.
-///
-/// ```ignore
-/// static SQLITE: Migrator = sqlx::migrate!("../../migrations/inventory/sqlite");
-/// static POSTGRES: Migrator = sqlx::migrate!("../../migrations/inventory/postgres");
-/// Migrations { sqlite: &SQLITE, postgres: &POSTGRES }
-/// ```
-#[derive(Clone, Copy, Debug)]
-pub struct Migrations {
-    pub sqlite: &'static Migrator,
-    pub postgres: &'static Migrator,
-}
 
 /// The engine of a [`Db`], for the few statements that only one of them has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -63,11 +63,12 @@ mod writer;
 pub use batch::Batch;
 pub use checked::{Checked, Unreadable};
 pub use conditional::{ConditionalWrite, NewRow, Value};
-pub use db::{Db, Engine, Migrations};
+pub use db::{Db, Engine};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};
 pub use pool::__in_time as in_time;
 pub use postgres::per_service_url;
 pub use sqlite::sqlite_url;
+pub use ticketing_migrations::Migrations;
 pub use tx::{Ended, Tx};
 
 #[doc(hidden)]

@@ -10,6 +10,7 @@
 use anyhow::{Context as _, ensure};
 use sqlx::migrate::{AppliedMigration, Migrate, Migration, Migrator};
 use sqlx::{AssertSqlSafe, SqlSafeStr as _};
+use ticketing_migrations::first_release;
 
 /// The table in which sqlx records the migrations.
 pub(crate) const HISTORY: &str = "_sqlx_migrations";
@@ -29,32 +30,32 @@ const CONVERSIONS: [Conversion; 4] = [
         name: "purchases",
         tables: &["stale_write", "answer", "purchase_item", "purchase"],
         engines: [
-            (0xf942_cb89_e443_de0f, include_str!("../migrations/checkout/from-432e785.sqlite.sql")),
-            (0xd447_abd0_c86c_d659, include_str!("../migrations/checkout/from-432e785.postgres.sql")),
+            (0xf942_cb89_e443_de0f, first_release::CHECKOUT_SQLITE),
+            (0xd447_abd0_c86c_d659, first_release::CHECKOUT_POSTGRES),
         ],
     },
     Conversion {
         name: "inventory",
         tables: &["refused_token", "accepted_token", "ticket", "hold_item", "hold", "event"],
         engines: [
-            (0xa600_25b8_bb75_02b6, include_str!("../migrations/inventory/from-432e785.sql")),
-            (0xa4b8_c340_79a9_3d1f, include_str!("../migrations/inventory/from-432e785.sql")),
+            (0xa600_25b8_bb75_02b6, first_release::INVENTORY),
+            (0xa4b8_c340_79a9_3d1f, first_release::INVENTORY),
         ],
     },
     Conversion {
         name: "payments",
         tables: &["stale_write", "refund", "payment"],
         engines: [
-            (0x9098_def7_c4d4_095c, include_str!("../migrations/billing/from-432e785.sql")),
-            (0x803a_586d_0f01_be2d, include_str!("../migrations/billing/from-432e785.sql")),
+            (0x9098_def7_c4d4_095c, first_release::BILLING),
+            (0x803a_586d_0f01_be2d, first_release::BILLING),
         ],
     },
     Conversion {
         name: "ledger",
         tables: &["entry", "reference"],
         engines: [
-            (0x5d41_1066_d59e_4af8, include_str!("../migrations/gateway/from-432e785.sql")),
-            (0xeccd_f9f2_024f_9ab9, include_str!("../migrations/gateway/from-432e785.sql")),
+            (0x5d41_1066_d59e_4af8, first_release::GATEWAY),
+            (0xeccd_f9f2_024f_9ab9, first_release::GATEWAY),
         ],
     },
 ];

@@ -14,6 +14,7 @@
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
 //! | [`server`] | binds, serves, drains; [`Seats`] decides which connection is closed when a port is full |
 //! | [`free_ports`], [`ReservedPort`] | finds free ports, and keeps a port for a server that starts later |
+//! | [`ready`] | waits until another service is ready |
 //! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
 //! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
 //! | [`bearer`], [`secret`] | tokens, and secrets from files or the environment |
@@ -52,6 +53,7 @@ mod outgoing;
 pub mod peer;
 mod ports;
 pub mod problem;
+pub mod ready;
 mod reserved;
 pub mod seats;
 pub mod secret;

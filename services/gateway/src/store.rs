@@ -12,7 +12,6 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use service_db::{Batch, Db, Migrations, with_reader, with_writer};
 use sqlx::QueryBuilder;
-use sqlx::migrate::Migrator;
 use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Capture, EntryKind};
 use ticketing_types::{Currency, Invalid, Money, PaymentId};
@@ -22,11 +21,8 @@ use crate::domain::card::Manner;
 use crate::domain::history::{History, Line};
 use crate::domain::rules::{self, Call, Decision, NewLine, Refusal};
 
-static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
-
 /// The gateway's tables.
-pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+pub const MIGRATIONS: Migrations = ticketing_migrations::GATEWAY;
 
 /// How often a call reads again. Each time, another call has succeeded.
 const TRIES_MAX: u32 = 100;

@@ -8,7 +8,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`config`] | ports, folders and databases, and the settings of each part |
-//! | [`lab`] | the labs of the workshop |
+//! | [`lab`] | starts a shop for a lab of the workshop |
 //! | `claim` | takes the data folder and the ports, and replaces default ports that are taken |
 //! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `embedded` | a member of the lock cluster inside a single service |

@@ -22,4 +22,4 @@ mod judge;
 mod model;
 mod program;
 
-pub use cli::{COULD_NOT_RUN, ExerciseArgs, run};
+pub use cli::{COULD_NOT_RUN, ExerciseArgs, Lang, run};

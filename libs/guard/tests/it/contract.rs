@@ -5,17 +5,13 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
 use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
-use service_db::{Db, Migrations, with_tx};
+use service_db::{Db, with_tx};
 use service_kit::Metrics;
-use sqlx::migrate::Migrator;
 use testkit::{LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
-
-static SQLITE: Migrator = sqlx::migrate!("../../migrations/inventory/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("../../migrations/inventory/postgres");
 
 const SHORT: Duration = Duration::from_millis(300);
 const LONG: Duration = Duration::from_secs(45);
@@ -64,7 +60,7 @@ impl World {
                 _ => rivals.consul_url = Some(server.url()),
             },
             Server::Database(db) => {
-                let migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+                let migrations = ticketing_migrations::INVENTORY;
                 let db = Db::connect(db.url(), migrations).await.expect("a database");
                 db.write(|mut tx| async move {
                     let rows = "insert into event select id, id, 1, 1, 1, 'EUR', null, 0, 0, now()

@@ -7,16 +7,13 @@ mod refunds;
 use std::sync::Arc;
 
 use service_db::{Batch, Db, Migrations};
-use sqlx::migrate::Migrator;
 
 use crate::domain::payment::Payment;
 
 pub(crate) use refunds::{Refund, RefundStatus};
 
-static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Store {

@@ -15,7 +15,6 @@ use service_db::{
     Batch, Db, Migrations, NewRow, UniqueIndex, Value, is_outcome_unknown, with_reader, with_writer,
 };
 use sqlx::QueryBuilder;
-use sqlx::migrate::Migrator;
 use sqlx::types::Json;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::{Money, PurchaseId};
@@ -23,10 +22,8 @@ use ticketing_types::{Money, PurchaseId};
 use crate::domain::purchase::{Order, Purchase, now};
 use crate::domain::saga::State;
 
-static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+pub const MIGRATIONS: Migrations = ticketing_migrations::CHECKOUT;
 
 const ONE_PURCHASE_PER_ID: UniqueIndex =
     UniqueIndex { name: "purchase_pkey", columns: "purchase.purchase_id" };

@@ -20,16 +20,13 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use service_db::{Batch, Db, Engine, Migrations, with_reader};
-use sqlx::migrate::Migrator;
 use ticketing_types::inventory::{HoldStatus, Ticket};
 use ticketing_types::{Buyer, EventId, HoldId, Money};
 
 pub(crate) use section::{HoldWrite, statement};
 
-static SQLITE: Migrator = sqlx::migrate!("migrations/sqlite");
-static POSTGRES: Migrator = sqlx::migrate!("migrations/postgres");
 /// The migrations of this service's database.
-pub const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
+pub const MIGRATIONS: Migrations = ticketing_migrations::INVENTORY;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Store {

@@ -1,8 +1,8 @@
 //! English and Spanish. Each message has both texts side by side, so none can be missing.
 
-/// The number of a language is its place in a [`Text`](crate::catalogue::Text).
+/// The language of the exercises and of the labs. Its number is the place of its text in a pair of texts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Lang {
+pub enum Lang {
     /// English
     #[default]
     En,

@@ -17,7 +17,8 @@ use kit_output::{errln, outln};
 
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::program::Program;
-use lang::{Lang, tr};
+pub use lang::Lang;
+use lang::tr;
 use starters::Language;
 
 /// The exit status if there is no verdict.

@@ -1,7 +1,7 @@
 //! `last-ticket lab N`: the labs of the workshop.
 //!
 //! A lab asks a question, runs its experiment against a shop, prints what happened without and with the protection, and
-//! explains it. Title, question and explanation come from the pages in `workshop/labs`. The result of the experiment
+//! explains it. Title, question and explanation come from the pages in `en` and `es`. The result of the experiment
 //! decides which answer is right.
 //!
 //! | module | what it has |
@@ -10,6 +10,7 @@
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal` | prints paragraphs and tables, and reads the guess |
 //! | `bench` | the shop of a lab, and what labs do with it |
+//! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
 //! | `orders` | the race of lab 1 as a small model |
 
@@ -18,6 +19,7 @@ mod cluster;
 mod locks;
 mod money;
 mod orders;
+mod own_shop;
 mod page;
 mod paused;
 mod race;
@@ -29,12 +31,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::builder::FalseyValueParser;
+use exercises::Lang;
 use kit_output::{errln, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
 use bench::{Bench, Part};
+pub use own_shop::{OwnShop, StartShop};
 use page::Page;
-use words::Lang;
 
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
@@ -98,7 +101,7 @@ impl LabArgs {
 }
 
 /// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
-pub async fn run(args: LabArgs) -> ExitCode {
+pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     let Some(number) = &args.number else {
         for number in 1..=page::LABS {
             outln!("{number:>3}  {}", Page::read(number, args.lang).title);
@@ -106,7 +109,7 @@ pub async fn run(args: LabArgs) -> ExitCode {
         outln!("\n{} {}", words::START[args.lang as usize], command(1, args.lang));
         return ExitCode::SUCCESS;
     };
-    match run_lab(number, &args).await {
+    match run_lab(number, &args, start_shop).await {
         Ok(seen) => ExitCode::from(u8::from(!seen)),
         Err(error) => {
             errln!("{} {error:#}", words::CANNOT_RUN[args.lang as usize]);
@@ -115,7 +118,7 @@ pub async fn run(args: LabArgs) -> ExitCode {
     }
 }
 
-async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
+async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<bool> {
     let lang = args.lang;
     let say = |word: words::Word| word[lang as usize];
     let known = number.parse().ok().filter(|number| (1..=page::LABS).contains(number));
@@ -135,7 +138,7 @@ async fn run_lab(number: &str, args: &LabArgs) -> anyhow::Result<bool> {
     page.guesses.iter().for_each(|guess| outln!("  {guess}"));
     outln!();
     let shutdown = shutdown::on_signal()?;
-    let bench = Bench::open(args, number == 10).await?;
+    let bench = Bench::open(args, number == 10, start_shop).await?;
     let lab = async {
         bench.show(&title, &page, Part::Question).await?;
         let guess = match args.guess {
@@ -198,7 +201,7 @@ fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> 
 /// Returns the command that runs a lab in the way in which this one was started.
 fn command(number: usize, lang: Lang) -> String {
     // `cargo run` sets this variable. Then the program is usually not in the `PATH`.
-    let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == env!("CARGO_PKG_NAME"));
+    let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "last-ticket");
     let program = match (by_cargo, cfg!(debug_assertions)) {
         (true, true) => "cargo run --",
         (true, false) => "cargo run --release --",

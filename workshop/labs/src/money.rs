@@ -11,14 +11,14 @@ use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::RightGuess;
-use super::bench::{Bench, fault};
-use super::terminal::time;
-use super::words::*;
-use crate::SuiteConfig;
+use crate::OwnShop;
+use crate::RightGuess;
+use crate::bench::{Bench, fault};
+use crate::terminal::time;
+use crate::words::*;
 
 /// Lab 12: a buyer clicks twice. Checkout's lock makes one purchase of the two requests.
-pub(super) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), bench.say(CHARGES), bench.say(TICKETS)]];
     let mut results = Vec::new();
     for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::Raft)] {
@@ -36,7 +36,7 @@ pub(super) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
 }
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
-pub(super) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), bench.say(ANSWER), bench.say(CHARGES)]];
     let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
@@ -62,10 +62,10 @@ async fn statement(bench: &Bench, audit: &AuditReport) -> anyhow::Result<String>
 }
 
 /// Lab 10: checkout dies after the card was authorized. Another instance finishes the purchase.
-pub(super) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let (_, config, _) = bench.own.as_ref().context("this lab needs its own shop")?;
+pub(crate) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
+    let (shop, _) = bench.own.as_ref().context("this lab needs its own shop")?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
-    let (mut checkout, url) = start_checkout(config, &bench.tether).await?;
+    let (mut checkout, url) = start_checkout(shop.as_ref(), &bench.tether).await?;
     let fault = fault("checkout.after-authorize", "exit")?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
     let answer = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
@@ -91,18 +91,11 @@ pub(super) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.
-async fn start_checkout(config: &SuiteConfig, tether: &Tether) -> anyhow::Result<(Child, String)> {
-    let urls = |ports: &[u16]| {
-        ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
-    };
-    let database = service_db::sqlite_url(&config.data_dir.join("checkout.db"));
+async fn start_checkout(shop: &dyn OwnShop, tether: &Tether) -> anyhow::Result<(Child, String)> {
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args(["checkout", "--listen", "127.0.0.1:0", "--instance", "checkout-3", "--enable-faults"])
-        .args(["--database-url", &database])
-        .args(["--inventory-urls", &urls(&config.ports.inventory)])
-        .args(["--billing-urls", &urls(&config.ports.billing)])
-        .args(["--lock-urls", &urls(&config.ports.lock_clients)])
+        .args(shop.checkout_flags())
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
     let mut process = tether.spawn(&mut command).context("cannot start a third checkout")?;

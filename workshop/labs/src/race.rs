@@ -10,14 +10,14 @@ use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
 
-use super::RightGuess;
-use super::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
-use super::orders;
-use super::terminal::time;
-use super::words::*;
+use crate::RightGuess;
+use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
+use crate::orders;
+use crate::terminal::time;
+use crate::words::*;
 
 /// Lab 1: without a lock, several buyers get the same seat.
-pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
 
     outln!("\n{}", bench.say(ALL_ORDERS));
@@ -32,7 +32,7 @@ pub(super) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
 }
 
 /// Lab 2: a mutex protects one instance, not two.
-pub(super) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
     let one = reserve(bench, 1).await?;
     let mut two = reserve(bench, 2).await?;
     for _ in 1..TRIES {
@@ -73,7 +73,7 @@ async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
 }
 
 /// Lab 3: a lock that all instances share, and its price.
-pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let rounds = [(NO_LOCK, Strategy::None), (MUTEX, Strategy::Process), (LOCK, Strategy::Raft)];
     let seen = compare(bench, &rounds).await?.is_some();
 
@@ -102,7 +102,7 @@ pub(super) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
 }
 
 /// Lab 8: a lock that is released before the write protects nothing.
-pub(super) async fn released_early(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn released_early(bench: &Bench) -> anyhow::Result<RightGuess> {
     let sold = compare(bench, &[(EARLY, Strategy::RaftEarly), (IN_TIME, Strategy::Raft)]).await?;
     Ok(sold.map(guess_for_sold))
 }

@@ -1,10 +1,12 @@
 //! The race of lab 1 without luck: two buyers want one seat. Each reads how many seats are free, and then writes one less.
 //! There are six orders of these four steps.
 
-use super::words::{Lang, READS, SOLD_OUT, WRITES};
+use exercises::Lang;
+
+use crate::words::{READS, SOLD_OUT, WRITES};
 
 /// Returns every order: its steps, and how many tickets it sells.
-pub(super) fn all(lang: Lang) -> Vec<(Vec<String>, usize)> {
+pub(crate) fn all(lang: Lang) -> Vec<(Vec<String>, usize)> {
     // Bit n is set if step n belongs to Ana. Two of the four steps do.
     (0_u8..16).filter(|order| order.count_ones() == 2).map(|order| sell(order, lang)).collect()
 }

@@ -6,16 +6,16 @@ use anyhow::Context as _;
 use buyers::Order;
 use ticketing_types::Strategy;
 
-use super::RightGuess;
-use super::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
-use super::terminal::time;
-use super::words::*;
+use crate::RightGuess;
+use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
+use crate::terminal::time;
+use crate::words::*;
 
 /// How long the buyer of lab 7 waits for the purchase with the lock. The shop itself waits for 4 seconds.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is lost.
-pub(super) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     let old = leader(bench).await?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
     let mut rows = vec![vec![bench.say(BUYER), bench.say(ANSWER), bench.say(TIME)]];
@@ -45,7 +45,7 @@ async fn leader(bench: &Bench) -> anyhow::Result<u64> {
 
 /// Lab 7: no lock node can reach another one. A condition in the update needs no lock, so this shop still sells. The
 /// purchase with the lock has not failed: it completes when the nodes are connected again.
-pub(super) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (mut rows, mut seen) = sell_without_majority(bench).await?;
     // If the election takes long, the shop gives the purchase up.
     for _ in 1..TRIES {

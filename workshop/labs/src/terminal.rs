@@ -10,17 +10,17 @@ use tokio::sync::oneshot;
 /// Columns of a printed paragraph.
 const WIDTH: usize = 80;
 
-pub(super) fn paragraph(text: &str) -> String {
+pub(crate) fn paragraph(text: &str) -> String {
     textwrap::fill(text, WIDTH)
 }
 
 /// The first row has the heads.
-pub(super) fn table(rows: &[Vec<String>]) -> String {
+pub(crate) fn table(rows: &[Vec<String>]) -> String {
     textwrap::indent(&service_kit::table(rows[0].clone()).add_rows(&rows[1..]).trim_fmt(), "  ")
 }
 
 /// `2.4 s`, `24 ms`, or `0.3 ms`.
-pub(super) fn time(time: Duration) -> String {
+pub(crate) fn time(time: Duration) -> String {
     match time.as_millis() {
         0..10 => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
         ms @ 10..1000 => format!("{ms} ms"),
@@ -29,7 +29,7 @@ pub(super) fn time(time: Duration) -> String {
 }
 
 /// Asks until the answer is the number of a guess, or empty.
-pub(super) async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option<usize>> {
+pub(crate) async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option<usize>> {
     loop {
         let line = read_line(&format!("{question} (1-{guesses})")).await?;
         let guess = line.trim_end_matches('.').parse().ok().filter(|guess| (1..=guesses).contains(guess));
@@ -40,7 +40,7 @@ pub(super) async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option
 }
 
 /// Returns the next line, which is empty at the end of the input.
-pub(super) async fn read_line(prompt: &str) -> anyhow::Result<String> {
+pub(crate) async fn read_line(prompt: &str) -> anyhow::Result<String> {
     out!("{} ", paragraph(prompt));
     // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
     let (sender, line) = oneshot::channel();

@@ -7,9 +7,9 @@ use buyers::{Answer, Order, Plan};
 use futures::future::try_join_all;
 use ticketing_types::Strategy;
 
-use super::RightGuess;
-use super::bench::{Bench, fault, wait_until};
-use super::words::*;
+use crate::RightGuess;
+use crate::bench::{Bench, fault, wait_until};
+use crate::words::*;
 
 /// The fault point between the read and the write of the stock.
 const SECTION: &str = "inventory.critical-section";
@@ -28,7 +28,7 @@ const SALES: [(Word, Strategy, &str); 4] = [
 ];
 
 /// Runs all sales at the same time, so that the learner waits for one expiry only.
-pub(super) async fn lock_expired(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn lock_expired(bench: &Bench) -> anyhow::Result<RightGuess> {
     let plans = try_join_all(SALES.map(|(_, strategy, _)| bench.sale(strategy, 1))).await?;
     // A request reaches the fault point when it has read that the seat is free.
     let before = bench.faults_at(SECTION).await?;

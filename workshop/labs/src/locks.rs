@@ -11,10 +11,10 @@ use ticketing_types::Strategy;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-use super::RightGuess;
-use super::bench::{Bench, fault};
-use super::terminal::time;
-use super::words::*;
+use crate::RightGuess;
+use crate::bench::{Bench, fault};
+use crate::terminal::time;
+use crate::words::*;
 
 /// How long a cart of lab 9 waits for its second seat.
 const WAIT: Duration = Duration::from_secs(2);
@@ -24,7 +24,7 @@ const TTL: Duration = Duration::from_secs(10);
 const EVENTS: u32 = 4;
 
 /// Lab 9: locks in opposite order block each other. One lock for everything makes all buyers wait.
-pub(super) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (ana, ben) = (client(bench, "Ana", TTL).await?, client(bench, "Ben", TTL).await?);
     let run = RunId::fresh();
     let [a, b] = ["a", "b"].map(|seat| format!("seat/{run}/{seat}"));
@@ -83,7 +83,7 @@ async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, D
 }
 
 /// Lab 11: a program is killed while it has the lock. The next one waits until the session of the first has expired.
-pub(super) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (short, long, in_go) =
         tokio::join!(next_waits(bench, 2), next_waits(bench, 5), next_waits_in_go(bench));
     let (short, long) = (short?, long?);
@@ -112,7 +112,7 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
 /// install.
 async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("article.go"), include_str!("../../../../workshop/labs/article.go"))?;
+    std::fs::write(folder.path().join("article.go"), include_str!("../article.go"))?;
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;

@@ -1,17 +1,17 @@
-//! Reads the pages of the labs. `workshop/labs/en/lab-01.md` shows their form: a title, the question, the guesses, and the
+//! Reads the pages of the labs. `en/lab-01.md` shows their form: a title, the question, the guesses, and the
 //! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the languages.
 
-use super::words::Lang;
+use exercises::Lang;
 
 /// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
 const SOURCE: &str = "source workshop/labs/by-hand.sh";
-const FUNCTIONS: &str = include_str!("../../../../workshop/labs/by-hand.sh");
+const FUNCTIONS: &str = include_str!("../by-hand.sh");
 
 macro_rules! pages {
     ($($file:literal)+) => {
         [$([
-            include_str!(concat!("../../../../workshop/labs/en/", $file)),
-            include_str!(concat!("../../../../workshop/labs/es/", $file)),
+            include_str!(concat!("../en/", $file)),
+            include_str!(concat!("../es/", $file)),
         ]),+]
     };
 }
@@ -22,21 +22,21 @@ static PAGES: [[&str; 2]; LABS] = pages!(
 );
 
 /// The number of labs.
-pub(super) const LABS: usize = 12;
+pub(crate) const LABS: usize = 12;
 
 /// The parts of a page that the program prints.
-pub(super) struct Page {
-    pub(super) title: &'static str,
-    pub(super) question: String,
+pub(crate) struct Page {
+    pub(crate) title: &'static str,
+    pub(crate) question: String,
     /// Each with its number: `1. exactly 10`.
-    pub(super) guesses: Vec<&'static str>,
-    pub(super) why: String,
-    pub(super) commands: String,
+    pub(crate) guesses: Vec<&'static str>,
+    pub(crate) why: String,
+    pub(crate) commands: String,
 }
 
 impl Page {
     /// Reads the page of a lab, 1 to [`LABS`].
-    pub(super) fn read(number: usize, lang: Lang) -> Self {
+    pub(crate) fn read(number: usize, lang: Lang) -> Self {
         let mut sections = PAGES[number - 1][lang as usize].split("\n## ");
         let top = sections.next().unwrap_or_default();
         let mut sections = sections.map(|section| section.split_once('\n').unwrap_or_default().1);

@@ -1,20 +1,10 @@
 //! The words that the labs print, in English and Spanish.
 
-/// The language of a lab. Its number is the place in a [`Word`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Lang {
-    /// English
-    #[default]
-    En,
-    /// Spanish
-    Es,
-}
-
-/// English and Spanish.
-pub(super) type Word = [&'static str; 2];
+/// English and Spanish, in the order of [`exercises::Lang`].
+pub(crate) type Word = [&'static str; 2];
 
 macro_rules! words {
-    ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(super) const $name: Word = [$en, $es];)+ };
+    ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(crate) const $name: Word = [$en, $es];)+ };
 }
 
 words! {

@@ -6,29 +6,28 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
+use exercises::Lang;
 use kit_output::outln;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_kit::peer::Call;
-use service_kit::{CallError, Peer, Secret, http_client, input};
+use service_kit::{CallError, Peer, Secret, http_client, input, ready};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
-use tokio_util::sync::CancellationToken;
 
-use super::page::Page;
-use super::words::{self, Lang, Word};
-use super::{LabArgs, terminal};
-use crate::{Suite, SuiteConfig, ready};
+use crate::page::Page;
+use crate::words::{self, Word};
+use crate::{LabArgs, OwnShop, StartShop, terminal};
 
 /// Seats and buyers of a round.
 const SEATS: u32 = 10;
 const BUYERS: u32 = 100;
 /// Protects the money on all sides of a comparison, so that only inventory's lock differs.
-pub(super) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
+pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 /// Some effects need luck. An experiment that has not shown its effect runs up to this many times.
-pub(super) const TRIES: u32 = 5;
+pub(crate) const TRIES: u32 = 5;
 /// Timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
@@ -37,10 +36,10 @@ const LAST_LOOK: Duration = Duration::from_millis(500);
 const REST: Duration = Duration::from_secs(30);
 
 /// The shop of a lab.
-pub(super) struct Bench {
-    pub(super) lang: Lang,
-    pub(super) shop: Shop,
-    pub(super) lock_token: Option<Secret>,
+pub(crate) struct Bench {
+    pub(crate) lang: Lang,
+    pub(crate) shop: Shop,
+    pub(crate) lock_token: Option<Secret>,
     is_interactive: bool,
     door: Peer,
     headers: HeaderMap,
@@ -48,15 +47,15 @@ pub(super) struct Bench {
     stage: Peer,
     /// The first table that the lab printed. The page shows it.
     result: OnceLock<Vec<Vec<String>>>,
-    /// The shop that was started for this lab, its settings, and the folder of its data.
-    pub(super) own: Option<(Suite, SuiteConfig, TempDir)>,
+    /// The shop that was started for this lab, and the folder of its data.
+    pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
     has_isolated: AtomicBool,
     /// For all programs that the lab starts.
-    pub(super) tether: Tether,
+    pub(crate) tether: Tether,
 }
 
 /// What the page shows of a lab.
-pub(super) enum Part<'a> {
+pub(crate) enum Part<'a> {
     Question,
     /// The live log of the lock nodes.
     Log,
@@ -68,7 +67,7 @@ pub(super) enum Part<'a> {
 
 impl Bench {
     /// Connects to the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
-    pub(super) async fn open(args: &LabArgs, needs_own: bool) -> anyhow::Result<Self> {
+    pub(crate) async fn open(args: &LabArgs, needs_own: bool, start_shop: StartShop) -> anyhow::Result<Self> {
         let say = |word: Word| word[args.lang as usize];
         let mut own = None;
         let target = args.target.as_deref().map(input::http_url).transpose().map_err(anyhow::Error::msg)?;
@@ -78,10 +77,9 @@ impl Bench {
                 target.iter().for_each(|_| outln!("{}", say(words::NOT_TARGET)));
                 outln!("{}", say(words::STARTING));
                 let dir = tempfile::tempdir().context("cannot create a temporary folder")?;
-                let config = SuiteConfig::on_free_ports(dir.path())?;
-                let suite = Suite::start(config.clone(), CancellationToken::new()).await?;
-                let url = suite.front_door();
-                own = Some((suite, config, dir));
+                let shop = start_shop(dir.path().to_owned()).await?;
+                let url = shop.front_door();
+                own = Some((shop, dir));
                 url
             }
         };
@@ -122,21 +120,21 @@ impl Bench {
     }
 
     /// Connects the lock nodes again, and stops a shop that was started for this lab.
-    pub(super) async fn close(self) -> anyhow::Result<()> {
+    pub(crate) async fn close(self) -> anyhow::Result<()> {
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
         }
         match self.own {
-            Some((suite, _, _dir)) => {
+            Some((shop, _dir)) => {
                 tokio::time::sleep(LAST_LOOK).await;
-                suite.stop().await
+                shop.stop().await
             }
             None => Ok(()),
         }
     }
 
     /// Shows a part of the lab on the page.
-    pub(super) async fn show(&self, title: &str, page: &Page, part: Part<'_>) -> Result<(), CallError> {
+    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part<'_>) -> Result<(), CallError> {
         let mut lab = json!({ "title": title, "question": page.question, "guesses": page.guesses });
         match part {
             Part::Question => {}
@@ -150,7 +148,7 @@ impl Bench {
     }
 
     /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page shows it.
-    pub(super) async fn round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
+    pub(crate) async fn round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
         let request = json!({
             "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,
             "capacity": SEATS, "buyers": BUYERS, "retry_storm": false,
@@ -167,21 +165,21 @@ impl Bench {
     }
 
     /// Creates an event. The plan has the orders of its buyers.
-    pub(super) async fn sale(&self, strategy: Strategy, seats: u32) -> anyhow::Result<Plan> {
+    pub(crate) async fn sale(&self, strategy: Strategy, seats: u32) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: seats, storm: None, ..Plan::new(RunId::fresh(), strategy) };
         self.shop.prepare(&plan).await?;
         Ok(plan)
     }
 
     /// Sends an order, and measures how long the answer takes.
-    pub(super) async fn buy(&self, order: &Order) -> (Answer, Duration) {
+    pub(crate) async fn buy(&self, order: &Order) -> (Answer, Duration) {
         let sent = Instant::now();
         let answer = self.shop.buy(order, TIMEOUT).await;
         (answer, sent.elapsed())
     }
 
     /// Sends an order again while the answer is "in progress", as a buyer's page does.
-    pub(super) async fn buy_to_the_end(&self, order: &Order) -> Answer {
+    pub(crate) async fn buy_to_the_end(&self, order: &Order) -> Answer {
         let until = Instant::now() + TIMEOUT;
         loop {
             let answer = self.shop.buy(order, TIMEOUT).await;
@@ -193,19 +191,19 @@ impl Bench {
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
-    pub(super) async fn audit(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
+    pub(crate) async fn audit(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
         let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), REST).await;
         ensure!(at_rest, "some purchases have not ended within {} s", REST.as_secs());
         audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
     }
 
     /// Returns the services and the lock nodes, as the front door sees them.
-    pub(super) async fn topology(&self) -> Result<Value, CallError> {
+    pub(crate) async fn topology(&self) -> Result<Value, CallError> {
         self.send(self.door.get("/v1/topology")).await
     }
 
     /// Returns how often a fault was injected at this point.
-    pub(super) async fn faults_at(&self, point: &str) -> anyhow::Result<u64> {
+    pub(crate) async fn faults_at(&self, point: &str) -> anyhow::Result<u64> {
         let faults: Value = self.send(self.door.get("/v1/faults")).await?;
         let mut points = faults["points"].as_array().into_iter().flatten();
         let fired = points.find(|view| view["point"] == point).and_then(|view| view["fired"].as_u64());
@@ -213,7 +211,7 @@ impl Bench {
     }
 
     /// Cuts a lock node off from the others, until [`Bench::reconnect`] or [`Bench::close`].
-    pub(super) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
+    pub(crate) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
         let fault = json!({ "effect": "error=503" });
         let _: Value = self.send(self.door.put(format!("/v1/faults/raft.peer/{node}")).json(&fault)).await?;
@@ -221,7 +219,7 @@ impl Bench {
     }
 
     /// Connects all lock nodes again, and waits until the shop is ready.
-    pub(super) async fn reconnect(&self) -> anyhow::Result<()> {
+    pub(crate) async fn reconnect(&self) -> anyhow::Result<()> {
         for node in 1..=3 {
             let _: Value = self.send(self.door.delete(format!("/v1/faults/raft.peer/{node}"))).await?;
         }
@@ -229,7 +227,7 @@ impl Bench {
     }
 
     /// Waits for the Enter key, if a person runs the lab.
-    pub(super) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
+    pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
         if self.is_interactive {
             outln!();
             terminal::read_line(&self.say(prompt)).await?;
@@ -242,17 +240,17 @@ impl Bench {
     }
 
     /// Returns a word in the language of the lab.
-    pub(super) fn say(&self, word: Word) -> String {
+    pub(crate) fn say(&self, word: Word) -> String {
         word[self.lang as usize].to_owned()
     }
 
     /// `18 of 10`.
-    pub(super) fn of(&self, part: impl ToString, whole: impl ToString) -> String {
+    pub(crate) fn of(&self, part: impl ToString, whole: impl ToString) -> String {
         [part.to_string(), self.say(words::OF), whole.to_string()].join(" ")
     }
 
     /// What a buyer got.
-    pub(super) fn outcome(&self, answer: &Answer) -> String {
+    pub(crate) fn outcome(&self, answer: &Answer) -> String {
         match answer.slug.as_deref() {
             _ if answer.is_completed() => self.say(words::TICKET),
             _ if answer.is_silent() => self.say(words::NO_ANSWER),
@@ -262,18 +260,18 @@ impl Bench {
     }
 
     /// Prints a table. The first row has the heads.
-    pub(super) fn table(&self, rows: &[Vec<String>]) {
+    pub(crate) fn table(&self, rows: &[Vec<String>]) {
         self.result.get_or_init(|| rows.to_vec());
         outln!("\n{}", terminal::table(rows));
     }
 }
 
-pub(super) fn fault(point: &str, effect: &str) -> anyhow::Result<FaultSpec> {
+pub(crate) fn fault(point: &str, effect: &str) -> anyhow::Result<FaultSpec> {
     format!("{point}={effect}").parse().map_err(anyhow::Error::msg)
 }
 
 /// Waits until the condition is true. Returns `false` if it is not within [`REST`].
-pub(super) async fn wait_until(condition: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<bool> {
+pub(crate) async fn wait_until(condition: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<bool> {
     let until = Instant::now() + REST;
     while !condition().await? {
         if Instant::now() > until {

@@ -1,0 +1,46 @@
+//! `last-ticket lab N`: runs the crate `labs`, and starts a shop for it.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use futures::future::BoxFuture;
+use labs::OwnShop;
+pub use labs::{COULD_NOT_RUN, LabArgs};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Suite, SuiteConfig};
+
+/// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
+pub async fn run(args: LabArgs) -> ExitCode {
+    labs::run(args, start_shop).await
+}
+
+fn start_shop(data_dir: PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn OwnShop>>> {
+    Box::pin(async move {
+        let suite = Suite::start(SuiteConfig::on_free_ports(&data_dir)?, CancellationToken::new()).await?;
+        Ok(Box::new(suite) as Box<dyn OwnShop>)
+    })
+}
+
+impl OwnShop for Suite {
+    fn front_door(&self) -> String {
+        Suite::front_door(self)
+    }
+
+    fn checkout_flags(&self) -> Vec<String> {
+        let SuiteConfig { data_dir, ports, .. } = &self.claim.config;
+        let urls = |ports: &[u16]| {
+            ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
+        };
+        vec![
+            format!("--database-url={}", service_db::sqlite_url(&data_dir.join("checkout.db"))),
+            format!("--inventory-urls={}", urls(&ports.inventory)),
+            format!("--billing-urls={}", urls(&ports.billing)),
+            format!("--lock-urls={}", urls(&ports.lock_clients)),
+        ]
+    }
+
+    fn stop(self: Box<Self>) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(Suite::stop(*self))
+    }
+}

@@ -1,0 +1,22 @@
+//! The shop that a lab starts for itself.
+//!
+//! The labs know the shop by its HTTP interface only. The program that runs them has the services, and starts them.
+
+use std::path::PathBuf;
+
+use futures::future::BoxFuture;
+
+/// Starts a shop on free ports, with its data in this folder, and waits until it can sell.
+pub type StartShop = fn(PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn OwnShop>>>;
+
+/// A running shop that belongs to one lab.
+pub trait OwnShop: Send + Sync {
+    /// Returns the base URL of its front door.
+    fn front_door(&self) -> String;
+
+    /// Returns the flags with which `last-ticket checkout` becomes one more instance of this shop.
+    fn checkout_flags(&self) -> Vec<String>;
+
+    /// Stops all its parts.
+    fn stop(self: Box<Self>) -> BoxFuture<'static, anyhow::Result<()>>;
+}
