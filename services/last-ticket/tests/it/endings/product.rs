@@ -1,7 +1,9 @@
 //! Each fault point × each test card × each mishap, with every service as a separate program.
 
+use std::time::Duration;
+
 use futures::future::join_all;
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use testkit::{TestDb, eventually};
 use ticketing_types::EventId;
 use ticketing_types::billing::Card;
@@ -119,15 +121,9 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
         if point == "checkout.after-capture" {
             request = request.header("fault", "checkout.after-hold=delay=1ms");
         }
-        buyers.spawn(async move {
-            // On a busy machine, a lock is not always granted within the short wait.
-            while try_send(request.try_clone().unwrap())
-                .await
-                .is_some_and(|answer| answer.slug().starts_with("lock-"))
-            {}
-        });
+        buyers.spawn(keep_buying(door.clone(), purchase.name.clone(), request));
     }
-    eventually(ENDS_WITHIN, &format!("all cards to reach {point}, or to end before it"), async || {
+    eventually(2 * ENDS_WITHIN, &format!("all cards to reach {point}, or to end before it"), async || {
         let (there, ended) = (
             door.fired(point).await,
             join_all(purchases.iter().map(|purchase| has_ended(door, purchase))).await,
@@ -142,10 +138,22 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
     for instance in instances.clone() {
         programs.kill((service, instance)).await;
     }
+    buyers.abort_all();
     for instance in instances {
         programs.restart((service, instance)).await;
     }
     join_all(purchases.iter().map(|purchase| assert_ends(door, purchase, false))).await;
+}
+
+/// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in time is deleted,
+/// with the short budget of this test also after its buyer got the answer "in progress".
+async fn keep_buying(door: Door, buyer: String, request: RequestBuilder) {
+    loop {
+        if door.purchase_of(&buyer).await.is_none() {
+            try_send(request.try_clone().unwrap()).await;
+        }
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
 }
 
 async fn has_ended(door: &Door, purchase: &Purchase) -> bool {
