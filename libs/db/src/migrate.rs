@@ -21,8 +21,9 @@ struct Conversion {
     name: &'static str,
     /// Its tables, each before those that it refers to.
     tables: &'static [&'static str],
-    /// For SQLite and for PostgreSQL: how the checksum of its first migration begins, and the statements that copy its rows.
-    engines: [(u64, &'static str); 2],
+    /// For SQLite and for PostgreSQL: how the checksum of its first migration begins, with LF and with CRLF as line ends, and
+    /// the statements that copy its rows.
+    engines: [([u64; 2], &'static str); 2],
 }
 
 const CONVERSIONS: [Conversion; 4] = [
@@ -30,32 +31,32 @@ const CONVERSIONS: [Conversion; 4] = [
         name: "purchases",
         tables: &["stale_write", "answer", "purchase_item", "purchase"],
         engines: [
-            (0xf942_cb89_e443_de0f, first_release::CHECKOUT_SQLITE),
-            (0xd447_abd0_c86c_d659, first_release::CHECKOUT_POSTGRES),
+            ([0xf942_cb89_e443_de0f, 0xcef1_51b7_aea3_f810], first_release::CHECKOUT_SQLITE),
+            ([0xd447_abd0_c86c_d659, 0xb487_3431_44d2_97cf], first_release::CHECKOUT_POSTGRES),
         ],
     },
     Conversion {
         name: "inventory",
         tables: &["refused_token", "accepted_token", "ticket", "hold_item", "hold", "event"],
         engines: [
-            (0xa600_25b8_bb75_02b6, first_release::INVENTORY),
-            (0xa4b8_c340_79a9_3d1f, first_release::INVENTORY),
+            ([0xa600_25b8_bb75_02b6, 0xf189_7186_8ee3_67c0], first_release::INVENTORY),
+            ([0xa4b8_c340_79a9_3d1f, 0x61ac_42fb_95db_1086], first_release::INVENTORY),
         ],
     },
     Conversion {
         name: "payments",
         tables: &["stale_write", "refund", "payment"],
         engines: [
-            (0x9098_def7_c4d4_095c, first_release::BILLING),
-            (0x803a_586d_0f01_be2d, first_release::BILLING),
+            ([0x9098_def7_c4d4_095c, 0x04af_aadc_57da_2d12], first_release::BILLING),
+            ([0x803a_586d_0f01_be2d, 0x50fd_a5c5_978f_bed3], first_release::BILLING),
         ],
     },
     Conversion {
         name: "ledger",
         tables: &["entry", "reference"],
         engines: [
-            (0x5d41_1066_d59e_4af8, first_release::GATEWAY),
-            (0xeccd_f9f2_024f_9ab9, first_release::GATEWAY),
+            ([0x5d41_1066_d59e_4af8, 0x7253_56f5_2e1d_1496], first_release::GATEWAY),
+            ([0xeccd_f9f2_024f_9ab9, 0xf546_a982_18f1_36bc], first_release::GATEWAY),
         ],
     },
 ];
@@ -91,7 +92,7 @@ pub(crate) async fn missing(
             format!("a newer version has written this database (migration {version}); it was not changed: start that version")
         })?;
         ensure!(
-            known.remove(at).checksum == checksum,
+            was_applied_as(&known.remove(at), &checksum),
             "this database belongs to another service, or to a version that was never released (its migration {version} \
              differs); it was not changed: check the database URL"
         );
@@ -99,11 +100,20 @@ pub(crate) async fn missing(
     Ok(known)
 }
 
+/// Whether this stored checksum belongs to `migration`. Before 0.3.0, a clone with `core.autocrlf` compiled the migrations with
+/// CRLF as line ends, and its databases have the checksums of those texts.
+fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
+    let Migration { version, description, migration_type, sql, no_tx, .. } = migration.clone();
+    let with_crlf = AssertSqlSafe(sql.as_str().replace('\n', "\r\n")).into_sql_str();
+    *migration.checksum == *checksum
+        || *Migration::new(version, description, migration_type, with_crlf, no_tx).checksum == *checksum
+}
+
 /// Returns the statements that replace today's `first` migration, if `then` is the first migration of 432e785.
 fn conversion(then: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
-    let (_, copy) =
-        engines.iter().find(|(checksum, _)| then.checksum.starts_with(&checksum.to_be_bytes()))?;
+    let is_then = |checksum: &u64| then.checksum.starts_with(&checksum.to_be_bytes());
+    let (_, copy) = engines.iter().find(|(checksums, _)| checksums.iter().any(is_then))?;
     let (mut set_aside, mut clean_up) = (String::new(), String::new());
     for table in *tables {
         // A renamed table would keep the names of its indexes, which the new table needs.

@@ -5,6 +5,7 @@
 pub(crate) mod data;
 mod interface;
 mod interrupted;
+mod line_ends;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

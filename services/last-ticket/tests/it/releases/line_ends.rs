@@ -1,0 +1,45 @@
+//! A release that was compiled from a clone with CRLF as line ends has stored other checksums. Its data opens, too.
+
+use testkit::TestDb;
+
+use super::Release;
+use super::data::{assert_shop_continues, execute, stored_shop};
+
+/// `sha384sum` of the gateway's first migration with CRLF, for SQLite and for PostgreSQL.
+const CHECKSUMS: [(Release, [&str; 2]); 2] = [
+    (
+        Release("432e785"),
+        [
+            "725356f52e1d14969dd14fb209aa33e892af780266921dce4d3eb65b76cfc1151100883142f99dded00e946a8ad35c57",
+            "f546a98218f136bcc5176c60566899f349ca77ba5ffece19214981a6e7fe0d972ec764fd34065a4a8cdcf31110d581cf",
+        ],
+    ),
+    (
+        Release("70437ec"),
+        [
+            "cadced37a8c5e69f279bf297807475ae888295320b86c9bb77d3d0e02734f785e49aeb214961442eacfb5b4ebb73ac88",
+            "20347afbd632a29606a580ad20e37c03ae9b92b9079660aa7745c5b58641423b08534aa0f1a1980859c8f0b32694239b",
+        ],
+    ),
+];
+
+testkit::for_each_engine! {
+    async fn the_first_release_with_crlf_is_converted(db: TestDb) {
+        assert_opens(CHECKSUMS[0], &db).await;
+    }
+
+    async fn a_later_release_with_crlf_continues(db: TestDb) {
+        assert_opens(CHECKSUMS[1], &db).await;
+    }
+}
+
+async fn assert_opens((release, [sqlite, postgres]): (Release, [&str; 2]), db: &TestDb) {
+    let (dir, config) = stored_shop(release, db).await;
+    let checksum = match config.database_url {
+        None => format!("x'{sqlite}'"),
+        Some(_) => format!("decode('{postgres}', 'hex')"),
+    };
+    let edit = format!("update _sqlx_migrations set checksum = {checksum} where version = 1");
+    execute(&config, "gateway", &edit).await.unwrap();
+    assert_shop_continues(dir.path(), config).await;
+}
