@@ -15,17 +15,20 @@ RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' 
 FROM rust:1-slim-trixie AS build
 # A folder with programs that are built already. `.ci/run` uses it, to build them only once.
 ARG PROGRAMS
+# A profile of Cargo.toml: `demo` compiles sooner, and `release` sells faster.
+ARG PROFILE=demo
 WORKDIR /src
+RUN case $PROFILE in demo|release) ;; *) echo "the build profile is demo or release, not $PROFILE" >&2; exit 2 ;; esac
 COPY --from=manifests /src .
-RUN [ -n "$PROGRAMS" ] || cargo build --release --locked -p last-ticket -p lock-node -p lockctl -p loadtest
+RUN [ -n "$PROGRAMS" ] || cargo build --profile "$PROFILE" --locked -p last-ticket -p lock-node -p lockctl -p loadtest
 COPY . .
 # Cargo compares file times, and those of the sources are older than the empty programs. Files that the build has generated
 # stay as they are, or their crates would be built again.
 RUN [ -n "$PROGRAMS" ] || { find . -path ./target -prune -o -name '*.rs' -exec touch {} + \
- && cargo build --release --locked -p last-ticket -p lock-node -p lockctl -p loadtest; }
+ && cargo build --profile "$PROFILE" --locked -p last-ticket -p lock-node -p lockctl -p loadtest; }
 RUN mkdir /out \
  && for program in last-ticket lock-node lockctl loadtest; do \
-      install -s -m 755 "${PROGRAMS:-target/release}/$program" /out/ || exit 1; \
+      install -s -m 755 "${PROGRAMS:-target/$PROFILE}/$program" /out/ || exit 1; \
     done
 
 # The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox and setpriv for the
@@ -38,6 +41,7 @@ COPY loadtest/scripts /out/scripts
 RUN mkdir -p /owned/data /owned/secrets /owned/report \
  && mkdir -m 1777 /out/tmp \
  && chmod -R a+rX /out \
+ && chmod 755 /out/bin/loadtest-as-owner \
  && cp "$(command -v busybox)" "$(command -v setpriv)" /out/bin/ \
  && cp -L --parents /etc/ssl/certs/ca-certificates.crt /out \
  && for tool in sh cat head mv stat tail test tr wget; do ln -s busybox "/out/bin/$tool"; done \

@@ -4,6 +4,7 @@
 #
 #   docker compose up                            starts everything, and prints the presenter's link to the page
 #   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
+#   LAST_TICKET_IMAGE=NAME docker compose up     uses a ready image, and compiles nothing
 #   docker compose run --rm loadtest compare     writes its report to ./loadtest-report; --quick is enough for a first look
 #   docker compose kill billing-1                stops an instance and its member; the others continue
 #   docker compose --profile "*" down -v         deletes everything, data included
@@ -12,8 +13,8 @@
 name: last-ticket
 
 x-program: &program
-  image: last-ticket:local
-  pull_policy: never # the service `secrets` builds the image
+  image: &image ${LAST_TICKET_IMAGE:-last-ticket:local}
+  pull_policy: never # the service `secrets` builds or pulls the image
   restart: unless-stopped
   init: true
   volumes:
@@ -66,8 +67,10 @@ services:
     <<: *program
     restart: "no"
     build:
-      context: .
+      context: .${LAST_TICKET_IMAGE:+/docker/ready}
       args:
+        IMAGE: *image
+        PROFILE: ${BUILD_PROFILE:-demo}
         PROGRAMS: ${PROGRAMS:-}
     volumes:
       - secrets:/secrets
@@ -312,7 +315,7 @@ services:
 
   # Not started by `up`: docker compose run --rm loadtest compare
   loadtest:
-    image: last-ticket:local
+    image: *image
     pull_policy: never
     profiles: [loadtest]
     init: true
