@@ -29,6 +29,18 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run
 
+  semver:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # for the commit of the last release
+          persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run semver
+
   archive:
     if: github.event_name != 'pull_request'
     strategy:
@@ -55,6 +67,10 @@ jobs:
 
   install:
     if: github.event_name != 'pull_request'
+    strategy:
+      fail-fast: false
+      matrix:
+        from: [git, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -63,5 +79,54 @@ jobs:
           fetch-depth: 0 # cargo cannot install from a shallow clone
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: .ci/check-install packages
-      - run: PROFILE=dev .ci/check-install git
+      - run: PROFILE=dev .ci/check-install ${{ matrix.from }}
+
+  # A version tag publishes the image and the archives in this repository, after all checks have passed.
+  image:
+    if: startsWith(github.ref, 'refs/tags/v')
+    needs: [check, semver, archive, install]
+    strategy:
+      matrix:
+        include:
+          - { os: ubuntu-24.04, arch: amd64 }
+          - { os: ubuntu-24.04-arm, arch: arm64 }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - run: packaging/publish image ${{ matrix.arch }}
+
+  release:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: last-ticket-*
+          path: target/archive
+          merge-multiple: true
+      - run: packaging/publish release amd64 arm64
+        env:
+          GH_TOKEN: ${{ github.token }}
