@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
+use kit_text::{Secret, input};
 use lock_client::ClientConfig;
-use service_kit::{Secret, input};
 
 /// Use and administer the lock cluster from a shell.
 #[derive(Debug, Parser)]

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use kit_output::errln;
+use kit_text::input::without_password;
 use lock_api::{ClusterStatus, Lock, Role};
 use lock_client::{ClusterClient, LockError};
-use service_kit::input::without_password;
 
 use crate::out::{say, say_json, say_line};
 use crate::table::{Table, known, printable};

@@ -7,7 +7,7 @@ pub(crate) struct Table(comfy_table::Table);
 impl Table {
     /// The titles are the words of `header`.
     pub(crate) fn new(header: &str) -> Self {
-        Self(service_kit::table(header.split_whitespace().map(str::to_uppercase)))
+        Self(kit_text::table(header.split_whitespace().map(str::to_uppercase)))
     }
 
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reqwest::Url;
+use url::Url;
 
 /// Parses a duration with its unit: `500ms`, `1.5s`, `1m30s`.
 ///

@@ -1,0 +1,16 @@
+//! The text that programs read from people and print for them.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`input`] | parses durations and URLs, and hides the passwords of URLs |
+//! | [`secret`] | reads secrets from files or the environment |
+//! | [`table()`] | the style of tables |
+//!
+//! This is a separate crate so that a command line tool can use it without an HTTP server or a database.
+
+pub mod input;
+pub mod secret;
+mod table;
+
+pub use secret::Secret;
+pub use table::{table, table_of_numbers};
