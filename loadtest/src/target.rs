@@ -8,6 +8,7 @@ use std::process::Stdio;
 
 use anyhow::Context as _;
 use buyers::{RunId, Shop, Tether};
+use kit_text::postgres_url::per_service_url;
 use service_kit::input::{http_url, with_scheme, without_password};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -134,7 +135,7 @@ fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
         );
         // New databases for each shop, so that no measurement sees the data of another one.
         let name = format!("loadtest_{}", RunId::fresh());
-        variables.push(("DATABASE_URL", service_db::per_service_url(&server, &name)));
+        variables.push(("DATABASE_URL", per_service_url(&server, &name)));
     }
     variables.extend(given(&args.redis_url).map(|url| ("REDIS_URL", with_scheme("redis", url))));
     variables.extend(given(&args.consul_url).map(|url| ("CONSUL_URL", with_scheme("http", url))));

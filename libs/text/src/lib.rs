@@ -3,12 +3,14 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`input`] | parses durations and URLs, and hides the passwords of URLs |
+//! | [`postgres_url`] | reads a `postgres://` URL as psql does |
 //! | [`secret`] | reads secrets from files or the environment |
 //! | [`table()`] | the style of tables |
 //!
 //! This is a separate crate so that a command line tool can use it without an HTTP server or a database.
 
 pub mod input;
+pub mod postgres_url;
 pub mod secret;
 mod table;
 

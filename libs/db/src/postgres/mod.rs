@@ -3,22 +3,21 @@
 //! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait for one row would
 //! otherwise delay every read. So a shop needs 42, and a load test fits beside it into PostgreSQL's default of 100.
 //!
-//! From a URL to a connection: `url.rs` reads it, `parameters.rs` interprets it, `hosts.rs` finds the server that accepts
-//! writes, and `settings.rs` prepares the session.
+//! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the server that
+//! accepts writes, and `settings.rs` prepares the session.
 
 mod create;
 mod hosts;
 mod parameters;
 mod settings;
 mod tls;
-mod url;
 
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
 
-pub use self::url::per_service_url;
 use self::{hosts::Hosts, parameters::Parameters};
 use crate::{
     errors::{READ_ONLY, cannot_write},
@@ -153,7 +152,7 @@ impl PostgresDb {
 }
 
 pub(crate) fn is_readable(url: &str) -> bool {
-    url::keywords(url).is_ok()
+    postgres_url::keywords(url).is_ok()
 }
 
 /// Limits the `search_path` of this session to the schema of the service, and returns that.

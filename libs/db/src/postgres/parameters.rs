@@ -6,12 +6,13 @@
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use kit_text::postgres_url;
 use service_kit::input::without_password;
 use sqlx::{ConnectOptions as _, postgres::PgConnectOptions};
 use tracing::subscriber::{NoSubscriber, with_default};
 
 use self::Support::{Only, Used, Warned};
-use super::{tls::Tls, url};
+use super::tls::Tls;
 
 const DEFAULT_PORT: u16 = 5432;
 
@@ -76,7 +77,7 @@ pub(super) struct Parameters(BTreeMap<&'static str, String>);
 impl Parameters {
     pub(super) fn of(url: &str) -> anyhow::Result<Self> {
         let mut values = BTreeMap::<_, String>::new();
-        for (key, value) in url::keywords(url)? {
+        for (key, value) in postgres_url::keywords(url)? {
             let (key, value) = usual_spelling(&key, value);
             ensure!(key != "passfile", "the parameter passfile is not supported; set PGPASSFILE instead");
             let Some(&(key, ..)) = KEYWORDS.iter().find(|(known, ..)| *known == key) else {

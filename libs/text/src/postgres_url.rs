@@ -38,7 +38,10 @@ pub fn per_service_url(server_url: &str, service: &str) -> String {
 }
 
 /// Returns the keywords of a URL with their values. Of two with the same name, the later one counts.
-pub(super) fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
+///
+/// # Errors
+/// Says which part of the URL is wrong, and how to write it.
+pub fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
     // A long URL in a file may have been wrapped.
     let url = url.replace(['\t', '\r', '\n'], "");
     ensure!(
