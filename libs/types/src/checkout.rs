@@ -18,9 +18,9 @@ pub struct BuyTickets {
 }
 
 /// The status of a purchase.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema, sqlx::Type)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
-#[sqlx(type_name = "text", rename_all = "snake_case")]
 pub enum PurchaseStatus {
     /// In progress.
     Pending,
@@ -84,9 +84,10 @@ pub struct PurchaseList {
 }
 
 /// A purchase in checkout's database, for the audit.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema, sqlx::FromRow)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct PurchaseRecord {
-    #[sqlx(rename = "purchase_id")]
+    #[cfg_attr(feature = "sqlx", sqlx(rename = "purchase_id"))]
     pub id: PurchaseId,
     pub buyer: Buyer,
     pub idempotency_key: String,
@@ -96,10 +97,10 @@ pub struct PurchaseRecord {
     /// The price of the whole cart.
     pub amount_minor: Option<i64>,
     /// Tickets of this event in it.
-    #[sqlx(skip)]
+    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity: i64,
     /// Tickets of all events in it.
-    #[sqlx(skip)]
+    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity_all: i64,
     pub strategy: Strategy,
     pub payment_key: PaymentKey,
@@ -108,7 +109,7 @@ pub struct PurchaseRecord {
     pub updated_at: DateTime<Utc>,
     /// Missing in the answers of version 0.2.
     #[serde(default)]
-    #[sqlx(skip)]
+    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub details: Option<PurchaseDetails>,
 }
 

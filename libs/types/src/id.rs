@@ -12,12 +12,10 @@ use crate::Invalid;
 /// Defines a text type that contains only what `$fits` accepts.
 macro_rules! text {
     ($(#[$meta:meta])* $name:ident, $fits:expr, $expected:expr) => {
-        #[derive(
-            Debug, Clone, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema, sqlx::Type,
-        )]
+        #[derive(Debug, Clone, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema)]
+        #[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(transparent))]
         $(#[$meta])*
         #[serde(try_from = "String")]
-        #[sqlx(transparent)]
         pub struct $name(String);
 
         impl $name {

@@ -44,9 +44,9 @@ fn false_if_null<'de, D: serde::Deserializer<'de>>(flag: D) -> Result<bool, D::E
 }
 
 /// Whether an event has seats.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema, sqlx::Type)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
-#[sqlx(type_name = "text", rename_all = "snake_case")]
 pub enum Availability {
     /// Seats are free.
     Available,
@@ -58,14 +58,15 @@ pub enum Availability {
 
 /// An event and its stock. `held` and `sold` are counted from the holds and tickets, never kept as counters,
 /// so that a lost update of `available` cannot hide.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema, sqlx::FromRow)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct EventView {
-    #[sqlx(rename = "event_id")]
+    #[cfg_attr(feature = "sqlx", sqlx(rename = "event_id"))]
     pub id: EventId,
     pub name: String,
     pub capacity: i64,
     /// The price of one ticket.
-    #[sqlx(flatten)]
+    #[cfg_attr(feature = "sqlx", sqlx(flatten))]
     pub price: Money,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_per_buyer: Option<i64>,
@@ -128,15 +129,16 @@ pub struct HoldView {
 }
 
 /// A ticket for one seat.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, sqlx::FromRow)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct Ticket {
-    #[sqlx(rename = "ticket_id")]
+    #[cfg_attr(feature = "sqlx", sqlx(rename = "ticket_id"))]
     pub id: TicketId,
     pub event_id: EventId,
     /// True if its purchase is cancelled, otherwise missing. A retry gets the first answer, so it does not show a later
     /// cancellation: `GET /v1/purchases/{id}` does.
     #[serde(default, skip_serializing_if = "Not::not")]
-    #[sqlx(skip)]
+    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub invalid: bool,
 }
 
@@ -161,9 +163,9 @@ pub struct ShortLine {
 }
 
 /// The status of a hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema, sqlx::Type)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
-#[sqlx(type_name = "text", rename_all = "snake_case")]
 pub enum HoldStatus {
     /// The seats are held.
     Placed,
@@ -178,9 +180,10 @@ pub enum HoldStatus {
 }
 
 /// A hold in inventory's database, for the audit.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema, sqlx::FromRow)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct HoldRecord {
-    #[sqlx(rename = "hold_id")]
+    #[cfg_attr(feature = "sqlx", sqlx(rename = "hold_id"))]
     pub id: HoldId,
     pub status: HoldStatus,
     /// Tickets of this event in it.
@@ -193,7 +196,7 @@ pub struct HoldRecord {
     pub fencing_token: Option<i64>,
     /// Missing in the answers of version 0.2.
     #[serde(default)]
-    #[sqlx(skip)]
+    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub details: Option<HoldDetails>,
 }
 

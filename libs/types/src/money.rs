@@ -7,8 +7,6 @@ use std::fmt;
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
-use sqlx::error::BoxDynError;
-use sqlx::{Database, Decode, Type};
 
 use crate::Invalid;
 
@@ -46,28 +44,6 @@ impl Currency {
     }
 }
 
-impl<DB: Database> Type<DB> for Currency
-where
-    String: Type<DB>,
-{
-    fn type_info() -> DB::TypeInfo {
-        String::type_info()
-    }
-
-    fn compatible(ty: &DB::TypeInfo) -> bool {
-        String::compatible(ty)
-    }
-}
-
-impl<'r, DB: Database> Decode<'r, DB> for Currency
-where
-    String: Decode<'r, DB>,
-{
-    fn decode(value: DB::ValueRef<'r>) -> Result<Self, BoxDynError> {
-        Ok(Self::parse(&String::decode(value)?)?)
-    }
-}
-
 impl TryFrom<String> for Currency {
     type Error = Invalid;
     fn try_from(code: String) -> Result<Self, Invalid> {
@@ -82,9 +58,8 @@ impl From<Currency> for String {
 }
 
 /// An amount that is never negative, in minor units of one currency.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema, sqlx::FromRow,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
+#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 #[serde(try_from = "RawMoney")]
 pub struct Money {
     /// Minor units (cents for EUR), 0 or more.
@@ -156,6 +131,37 @@ impl fmt::Display for Money {
             write!(f, "{whole} {}", self.currency)
         } else {
             write!(f, "{whole}.{part:0width$} {}", self.currency, width = exponent as usize)
+        }
+    }
+}
+
+/// A database stores a currency as its code.
+#[cfg(feature = "sqlx")]
+mod stored {
+    use sqlx::error::BoxDynError;
+    use sqlx::{Database, Decode, Type};
+
+    use super::Currency;
+
+    impl<DB: Database> Type<DB> for Currency
+    where
+        String: Type<DB>,
+    {
+        fn type_info() -> DB::TypeInfo {
+            String::type_info()
+        }
+
+        fn compatible(ty: &DB::TypeInfo) -> bool {
+            String::compatible(ty)
+        }
+    }
+
+    impl<'r, DB: Database> Decode<'r, DB> for Currency
+    where
+        String: Decode<'r, DB>,
+    {
+        fn decode(value: DB::ValueRef<'r>) -> Result<Self, BoxDynError> {
+            Ok(Self::parse(&String::decode(value)?)?)
         }
     }
 }
