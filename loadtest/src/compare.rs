@@ -18,7 +18,7 @@ use self::rounds::Rounds;
 use crate::attack;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
-use crate::report::{self, Comparison};
+use crate::report::{self, Comparison, Profiles};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
@@ -29,6 +29,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         return scripted::run(args, script).await;
     }
     let target = Target::open(&args.shop).await?;
+    let profiles = Profiles::with_shop(target.profile().await);
     let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
     let rounds = args.experiments.iter().map(|it| it.sides(args).len() as u64 * u64::from(it.rounds(args)));
     let meter = Meter::new(rounds.sum());
@@ -43,9 +44,9 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         experiments.push(report);
     }
     drop(meter);
-    let build = if cfg!(debug_assertions) { "debug" } else { "release" };
     let comparison = Comparison {
-        version: format!("{} ({build} build)", env!("CARGO_PKG_VERSION")),
+        version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
+        profiles,
         machine: Machine::describe(),
         settings: settings(args, &target.name),
         experiments,
@@ -53,7 +54,8 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         timelines,
     };
     report::write(&comparison, &args.out)?;
-    out!("{}", report::wrap(&format!("Version {}, {}.", comparison.version, comparison.machine), 0));
+    let Comparison { version, machine, profiles, .. } = &comparison;
+    out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
     out!("{}{}", report::wrap(&comparison.settings, 0), report::summary(&comparison.experiments));
 
     let sides = |wanted: fn(Experiment) -> bool| {

@@ -21,6 +21,7 @@ use ticketing_types::plural;
 use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
 use crate::quiet::Quiet;
+use crate::report::Profiles;
 use crate::script::Script;
 use crate::target::Target;
 use crate::threshold::Threshold;
@@ -77,6 +78,7 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
     config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
     args.shop.target = args.shop.target.or(config.host.take());
     let target = Target::open(&args.shop).await?;
+    let profiles = Profiles::with_shop(target.profile().await);
     config.host = Some(without_password(target.shop.base()));
     let planned_buyers =
         config.iterations.filter(|&n| n > 0).zip(config.users).map(|(n, users)| n.saturating_mul(users));
@@ -107,6 +109,7 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
         plural(args.capacity, "seat"),
         target.name
     );
+    outln!("{profiles}");
     for threshold in &missed {
         outln!("threshold missed: {threshold}");
     }

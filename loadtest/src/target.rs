@@ -105,6 +105,11 @@ impl Target {
         )
     }
 
+    /// Returns the profile that the shop's front door was built with, or `unknown`.
+    pub(crate) async fn profile(&self) -> String {
+        service_kit::profile::of_service(self.shop.http(), self.shop.base()).await
+    }
+
     /// Returns the most memory that a started shop has had in RAM, in megabytes. Only Linux reports it.
     pub(crate) fn peak_memory_mb(&self) -> Option<f64> {
         let process = self.started.as_ref()?.0.id()?;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use buyers::stats::median;
 use kit_output::{errln, outln};
-use service_kit::Machine;
+use service_kit::{Machine, profile};
 use ticketing_types::Strategy;
 
 use self::measure::{Figure, Run};
@@ -24,14 +24,15 @@ const EXIT_UNKNOWN: u8 = 2;
 struct Contender {
     name: &'static str,
     target: Target,
+    profile: String,
     figures: BTreeMap<(Strategy, Figure), Vec<f64>>,
 }
 
 /// Measures, and prints the medians.
 pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
-    let mut contenders = vec![Contender::new("this", Target::open(&args.shop).await?)];
+    let mut contenders = vec![Contender::new("this", Target::open(&args.shop).await?).await];
     if let Some(program) = &args.against {
-        contenders.push(Contender::new("against", Target::start(&args.shop, program).await?));
+        contenders.push(Contender::new("against", Target::start(&args.shop, program).await?).await);
     }
     for round in 0..args.rounds as usize {
         for &strategy in args.strategies.iter().cycle().skip(round).take(args.strategies.len()) {
@@ -42,13 +43,14 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
         }
     }
     outln!("{}\n{}", table(&args.strategies, &contenders), settings(args, &contenders[0].target).trim_end());
+    outln!("{}", profiles(&contenders));
     let mut figures = contenders.iter().flat_map(|contender| contender.figures.keys());
     Ok(if figures.any(|(_, figure)| *figure == Figure::Unanswered) { EXIT_UNKNOWN } else { 0 })
 }
 
 impl Contender {
-    fn new(name: &'static str, target: Target) -> Self {
-        Self { name, target, figures: BTreeMap::new() }
+    async fn new(name: &'static str, target: Target) -> Self {
+        Self { name, profile: target.profile().await, target, figures: BTreeMap::new() }
     }
 
     async fn measure(
@@ -128,4 +130,9 @@ fn settings(args: &ThroughputArgs, target: &Target) -> String {
         Machine::describe()
     );
     report::wrap(&text, 0)
+}
+
+fn profiles(contenders: &[Contender]) -> String {
+    let shops: Vec<_> = contenders.iter().map(|it| format!("{} {}", it.name, it.profile)).collect();
+    format!("Build profiles: {}, load test {}.", shops.join(", "), profile::NAME)
 }

@@ -19,7 +19,7 @@
 //! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
 //! | [`bearer`], [`secret`] | tokens, and secrets from files or the environment |
 //! | [`args`], [`shutdown`], [`limits`] | common flags, signals, the limit of open files |
-//! | [`machine`], [`table()`] | the description of the machine and the style of tables, for reports |
+//! | [`machine`], [`profile`], [`table()`] | the machine, the profile of the build and the style of tables, for reports |
 //!
 //! The start of a service:
 //!
@@ -52,6 +52,7 @@ mod outgoing;
 pub mod peer;
 mod ports;
 pub mod problem;
+pub mod profile;
 pub mod ready;
 mod reserved;
 pub mod seats;

@@ -24,7 +24,7 @@ use utoipa::openapi::{OpenApi, RefOr};
 use self::around::around;
 use self::layers::{Layers, complete_problem};
 pub use crate::traces::TRACEPARENT;
-use crate::{faults::Faults, health::Checks, metrics::Metrics, problem::Problem};
+use crate::{faults::Faults, health::Checks, metrics::Metrics, problem::Problem, profile};
 
 /// A service instance under construction.
 #[derive(Debug)]
@@ -99,6 +99,7 @@ impl HttpService {
             "service": name,
             "instance": instance,
             "version": env!("CARGO_PKG_VERSION"),
+            "profile": profile::NAME,
         });
         let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
         let beside = Router::new()

@@ -143,11 +143,13 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Profiles;
 
     #[test]
     fn text_stays_text() {
         let page = page(&Comparison {
             version: "<script>".to_owned(),
+            profiles: Profiles::with_shop("demo".to_owned()),
             machine: service_kit::Machine::describe(),
             settings: "<script>".to_owned(),
             experiments: Vec::new(),

@@ -2,6 +2,7 @@
 //! `report.json` with all numbers, and `report.html`.
 
 mod html;
+mod profiles;
 mod summary;
 mod table;
 
@@ -16,6 +17,7 @@ use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
 
+pub use profiles::Profiles;
 pub use summary::summary;
 pub use table::{experiment, table, wrap};
 
@@ -24,8 +26,10 @@ use crate::experiment::Experiment;
 /// The content of `report.json`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Comparison {
-    /// The version of this program, and whether it is a debug build. Figures of a debug build say nothing about speed.
+    /// The version of this program, and the profile of its build.
     pub version: String,
+    /// The profiles of both programs. Figures of a debug build say nothing about speed.
+    pub profiles: Profiles,
     /// The machine.
     pub machine: Machine,
     /// The settings of the rounds, and the shop, in a sentence.

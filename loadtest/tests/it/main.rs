@@ -10,6 +10,7 @@ mod causes;
 mod figures;
 mod k6;
 mod outputs;
+mod profiles;
 mod surroundings;
 
 use std::path::Path;
@@ -80,6 +81,8 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(at("with goose</h1>") < at("how many were sold") && at("how many were sold") < at("<table"));
     assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));
+    assert_eq!(report["profiles"]["shop"], profiles::own());
+    assert!([&text, &page].iter().all(|shown| profiles::names(shown, &format!("shop {}", profiles::own()))));
 }
 
 #[tokio::test]
@@ -92,6 +95,7 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     let (metrics, audit) = text.split_once("\nverdict  ").expect("the audit comes after the metrics");
     assert!(metrics.contains("POST /v1/purchases"), "{metrics}");
     assert!(has_row(audit, "pass raft"), "{audit}");
+    assert!(profiles::names(audit, &format!("shop {}", profiles::own())), "{audit}");
     assert!(out.path().join("sale.html").exists());
 }
 

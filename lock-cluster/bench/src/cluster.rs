@@ -69,6 +69,11 @@ impl Cluster {
         self.client_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect()
     }
 
+    /// Returns the profile that `lock-node` was built with.
+    pub(crate) async fn profile(&self) -> String {
+        service_kit::profile::of_service(&self.http, &self.urls()[0]).await
+    }
+
     /// Returns which server leads, as soon as all of them know a leader.
     pub(crate) async fn leader(&mut self) -> anyhow::Result<usize> {
         let deadline = Instant::now() + READY_WITHIN;

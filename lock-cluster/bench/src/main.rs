@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Parser;
+use service_kit::profile;
 
 use crate::cluster::{Cluster, Kind};
 use crate::load::Point;
@@ -86,7 +87,8 @@ async fn run(args: &Args) -> anyhow::Result<()> {
         Some(etcd) => clusters.push(Cluster::start(Kind::Etcd, etcd, dir.path()).await?),
         None => eprintln!("skipped: there is no etcd on the PATH (name one with --etcd)"),
     }
-    if cfg!(debug_assertions) {
+    let of_node = clusters[0].profile().await;
+    if of_node == "debug" || profile::NAME == "debug" {
         eprintln!("this is a debug build: its results mean nothing");
     }
 
@@ -111,6 +113,7 @@ async fn run(args: &Args) -> anyhow::Result<()> {
         }
     }
     println!("{}", report::table(&points, &samples));
+    println!("Build profiles: lock-node {of_node}, lock-bench {}.", profile::NAME);
 
     for cluster in clusters.iter_mut().filter(|_| args.failovers > 0) {
         let mut took_ms = Vec::new();
@@ -125,11 +128,11 @@ async fn run(args: &Args) -> anyhow::Result<()> {
 fn lock_node(args: &Args) -> anyhow::Result<PathBuf> {
     let beside = std::env::current_exe()?.with_file_name("lock-node");
     let path = args.lock_node.clone().unwrap_or(beside);
-    let release = if cfg!(debug_assertions) { "" } else { " --release" };
     anyhow::ensure!(
         path.is_file(),
-        "{} does not exist: run `cargo build{release} -p lock-node`, or use --lock-node",
-        path.display()
+        "{} does not exist: run `{} -p lock-node`, or use --lock-node",
+        path.display(),
+        profile::cargo("build")
     );
     Ok(path)
 }

@@ -202,10 +202,7 @@ fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> 
 fn command(number: usize, lang: Lang) -> String {
     // `cargo run` sets this variable. Then the program is usually not in the `PATH`.
     let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "last-ticket");
-    let program = match (by_cargo, cfg!(debug_assertions)) {
-        (true, true) => "cargo run --",
-        (true, false) => "cargo run --release --",
-        (false, _) => "last-ticket",
-    };
+    let program =
+        if by_cargo { service_kit::profile::cargo("run") + " --" } else { "last-ticket".to_owned() };
     format!("{program} lab {number}{}", ["", " --lang es"][lang as usize])
 }

@@ -5,5 +5,6 @@ mod answers;
 mod ending;
 mod faults;
 mod peer;
+mod profile;
 mod reserved;
 mod support;

@@ -54,6 +54,11 @@ async fn a_small_comparison_measures_every_point_on_both_clusters() {
             false => (3, 0, 1),
         }
     );
+    assert_eq!(
+        count(&format!("profiles: lock-node {0}, lock-bench {0}.", service_kit::profile::NAME)),
+        1,
+        "{text}"
+    );
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 

@@ -1,0 +1,42 @@
+//! The cargo profile that a program was built with. A speed means little without it, so each report names it.
+//!
+//! `debug_assertions` cannot tell two optimised profiles apart. Each service shows its profile at `/healthz`.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+
+/// The profile of this program, such as `debug`, `demo` or `release`. Cargo's profile `dev` is `debug`, as its folder is.
+pub const NAME: &str = env!("BUILD_PROFILE");
+
+const UNKNOWN: &str = "unknown";
+const NAME_LEN_MAX: usize = 40;
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Deserialize)]
+struct Health {
+    profile: String,
+}
+
+/// Returns the profile of the service with this base URL, or `unknown` if the service does not name one.
+pub async fn of_service(http: &reqwest::Client, url: &str) -> String {
+    let ask = async { http.get(format!("{url}/healthz")).timeout(TIMEOUT).send().await?.json().await };
+    match ask.await {
+        Ok(Health { profile }) if is_name(&profile) => profile,
+        _ => UNKNOWN.to_owned(),
+    }
+}
+
+/// Returns the command that uses the profile of this program, such as `cargo build --release` for `build`.
+pub fn cargo(command: &str) -> String {
+    match NAME {
+        "debug" | UNKNOWN => format!("cargo {command}"),
+        "release" => format!("cargo {command} --release"),
+        name => format!("cargo {command} --profile {name}"),
+    }
+}
+
+/// The text comes from another program, and is printed on a terminal.
+fn is_name(text: &str) -> bool {
+    (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(|c| c.is_alphanumeric() || "-_".contains(c))
+}

@@ -1,0 +1,30 @@
+//! A service names the profile of its build, and a client reads it.
+
+use axum::{Json, Router, routing::get};
+use serde_json::json;
+use service_kit::{http_client, profile};
+
+use crate::support::{service, start_with};
+
+#[tokio::test]
+async fn a_service_names_the_profile_of_its_build() {
+    let demo = start_with(Router::new(), service());
+    let name = profile::of_service(&http_client(), &demo.url).await;
+    // A test is in `target/NAME/deps`.
+    assert!(std::env::current_exe().unwrap().parent().unwrap().ends_with(format!("{name}/deps")), "{name}");
+}
+
+#[tokio::test]
+async fn a_profile_that_is_missing_or_not_a_name_is_unknown() {
+    for (health, expected) in [
+        (json!({ "profile": "demo" }), "demo"),
+        (json!({ "status": "ok", "version": "0.2.0" }), "unknown"),
+        (json!({ "profile": "" }), "unknown"),
+        (json!({ "profile": "two\nlines" }), "unknown"),
+        (json!({ "profile": "x".repeat(41) }), "unknown"),
+    ] {
+        let routes = Router::new().route("/other/healthz", get(async move || Json(health)));
+        let demo = start_with(routes, service());
+        assert_eq!(profile::of_service(&http_client(), &format!("{}/other", demo.url)).await, expected);
+    }
+}

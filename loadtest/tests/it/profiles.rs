@@ -1,0 +1,36 @@
+//! Each report with speeds names the build profiles of the shop and of the load test.
+
+use std::path::Path;
+
+use crate::toy::ToyShop;
+use crate::{command, loadtest, report, run};
+
+/// Returns the profile of this build: the name of the folder of its programs.
+pub(crate) fn own() -> &'static str {
+    Path::new(env!("CARGO_BIN_EXE_loadtest")).parent().unwrap().file_name().unwrap().to_str().unwrap()
+}
+
+/// Whether the text names these profiles, and then that of the load test. Lines may break anywhere.
+pub(crate) fn names(text: &str, shops: &str) -> bool {
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    text.contains(&format!("Build profiles: {shops}, load test {}.", own()))
+}
+
+#[tokio::test]
+async fn a_shop_that_does_not_name_its_profile_is_unknown() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let words = "compare --strategies raft --capacity 2 --buyers 5 --rounds 1 --no-storm --target";
+    let (_, text) = loadtest(&format!("{words} {}", toy.base()), out.path()).await;
+    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    assert!(names(&text, "shop unknown") && names(&page, "shop unknown"));
+    assert_eq!(report(out.path())["profiles"], serde_json::json!({ "shop": "unknown", "loadtest": own() }));
+}
+
+#[tokio::test]
+async fn throughput_names_the_profile_of_each_side() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let words = "throughput --rounds 1 --seconds 100ms --strategies atomic --measure latency --target";
+    let mut command = command(&format!("{words} {}", toy.base()), out.path());
+    let (_, text) = run(command.arg("--against").arg(testkit::binary("last-ticket"))).await;
+    assert!(names(&text, &format!("this unknown, against {}", own())));
+}
