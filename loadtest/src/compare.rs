@@ -15,11 +15,11 @@ use ticketing_types::plural;
 
 use self::meter::Meter;
 use self::rounds::Rounds;
-use crate::attack;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::report::{self, Comparison, Profiles};
 use crate::target::Target;
+use crate::{attack, plans};
 
 /// Runs the comparison, writes the reports, and returns the exit status.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
@@ -31,7 +31,10 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
     let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
-    let rounds = args.experiments.iter().map(|it| it.sides(args).len() as u64 * u64::from(it.rounds(args)));
+    let rounds = args
+        .experiments
+        .iter()
+        .map(|&it| plans::sides(it, args).len() as u64 * u64::from(plans::rounds(it, args)));
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
@@ -75,7 +78,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {
-    let rounds = args.experiments.iter().map(|experiment| experiment.rounds(args)).max().unwrap_or(1);
+    let rounds = args.experiments.iter().map(|&it| plans::rounds(it, args)).max().unwrap_or(1);
     let mut text = match rounds {
         1 => "1 round of each side".to_owned(),
         _ if args.experiments.contains(&Experiment::PausedHolder) => {

@@ -19,6 +19,7 @@ pub mod cli;
 pub mod compare;
 pub mod experiment;
 mod parse;
+mod plans;
 mod quiet;
 pub mod report;
 pub mod run;

@@ -8,10 +8,10 @@ use buyers::{
 };
 
 use super::meter::Meter;
-use crate::attack;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
 use crate::report::{ExperimentReport, SideReport, Timeline};
+use crate::{attack, plans};
 
 /// An experiment in progress.
 pub(super) struct Rounds<'a> {
@@ -36,7 +36,7 @@ impl Rounds<'_> {
         let Self { experiment, args, .. } = *self;
         self.meter.begin(experiment.title());
         let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
-        let mut sides: Vec<_> = experiment.sides(args).into_iter().map(side).collect();
+        let mut sides: Vec<_> = plans::sides(experiment, args).into_iter().map(side).collect();
         if sides.iter().any(|side| side.plan.fault.is_some()) && self.shop.ignores_faults().await {
             let why = "this shop does not allow faults, and the round needs one";
             sides.iter_mut().for_each(|side| side.unavailable = Some(why.to_owned()));
@@ -48,9 +48,9 @@ impl Rounds<'_> {
         }
         let report = ExperimentReport {
             name: experiment,
-            scenario: experiment.scenario(args),
+            scenario: plans::scenario(experiment, args),
             differs: experiment.differs(),
-            same: experiment.same(args),
+            same: plans::same(experiment, args),
             sides: sides.into_iter().map(Side::judge).collect(),
         };
         Ok((report, timelines))

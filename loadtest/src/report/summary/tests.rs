@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::cli::CompareArgs;
+use crate::plans;
 
 const CASES: u64 = 300;
 
@@ -56,8 +57,8 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
         setting,
         result: judge::strategy(plan.strategy, rounds(setting)),
     };
-    let sides = name.sides(&args).into_iter().map(side).collect();
-    ExperimentReport { name, scenario: name.scenario(&args), differs: "", same: String::new(), sides }
+    let sides = plans::sides(name, &args).into_iter().map(side).collect();
+    ExperimentReport { name, scenario: plans::scenario(name, &args), differs: "", same: String::new(), sides }
 }
 
 #[test]
