@@ -1,18 +1,23 @@
 //! The load test: buyers against a running shop, counted and judged.
 //!
 //! The crate `buyers` decides what a round is and what its result means. `POST /v1/rounds` of the front door uses it, too.
+//! A module uses only those in the rows below it:
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`cli`] | the flags; `parse` reads their values |
 //! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
-//! | [`experiment`] | the five experiments, and the one setting that each changes |
 //! | [`run`] | a k6 script; the crate `goose-k6` runs it, and [`compare`] can audit it |
-//! | [`sale`] | a steady arrival of buyers, with a TOML `script` and each `threshold` |
-//! | `attack` | lets [goose](https://book.goose.rs) send the buyers; `quiet` filters its lines |
+//! | [`sale`] | a steady arrival of buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
-//! | [`target`] | the shop that is measured |
 //! | [`report`] | the tables, `report.json` and `report.html` |
+//! | `plans` | the sides of each experiment, and the one setting in which they differ |
+//! | [`target`] | the shop that is measured |
+//! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
+//! | [`cli`] | the flags |
+//! | `script` | the TOML script of a sale |
+//! | `threshold` | a limit that a sale must keep |
+//! | [`experiment`] | the five experiments, and what each one tests |
+//! | `parse`, `quiet` | read the values of flags, and filter the lines of goose |
 
 mod attack;
 pub mod cli;

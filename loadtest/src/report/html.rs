@@ -7,8 +7,9 @@ use buyers::{StrategyReport, StrategyVerdict};
 use ticketing_types::Strategy;
 use ticketing_types::plural;
 
+use super::comparison::Comparison;
 use super::summary::Summary;
-use super::{Comparison, Sale, Timeline};
+use super::timeline::{Sale, Timeline};
 
 /// Sales in the picture of a round. More would be too thin to see.
 const SALES_SHOWN: usize = 40;
@@ -143,7 +144,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Profiles;
+    use crate::report::profiles::Profiles;
 
     #[test]
     fn text_stays_text() {

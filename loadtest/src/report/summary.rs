@@ -10,13 +10,12 @@ use comfy_table::ContentArrangement;
 use service_kit::table_of_numbers;
 use ticketing_types::audit::Verdict;
 
-use super::table::{WIDTH, range, wrap};
-use super::{ExperimentReport, SideReport};
+use super::comparison::{ExperimentReport, SideReport};
+use super::text::{NOT_RUN, WIDTH, range, refused, wrap};
 use crate::experiment::Experiment;
 
 /// The strategies that have a column.
 const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
-const NOT_RUN: &str = "–";
 
 /// The words of the cells, and what they mean.
 const WORDS: [(&str, &str); 4] = [
@@ -161,16 +160,6 @@ impl ExperimentReport {
         let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected());
         unprotected.is_none_or(|side| self.has_damage(side))
             && (!self.name.is_about_seats() || side.result.rounds.iter().any(lacks_seats))
-    }
-}
-
-/// Returns the refused writes of a service, from the round with the fewest to that with the most.
-pub(super) fn refused(side: &StrategyReport, service: &str) -> String {
-    let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
-    match counts {
-        Some(counts) if counts.is_empty() => NOT_RUN.to_owned(),
-        Some(counts) => range(counts.into_iter().map(|count| count.cast_signed())),
-        None => "unknown".to_owned(),
     }
 }
 

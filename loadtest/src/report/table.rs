@@ -3,15 +3,11 @@
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
 use service_kit::table_of_numbers;
-use textwrap::{Options, WordSplitter};
 use ticketing_types::Strategy;
 
-use super::ExperimentReport;
-use super::summary::refused;
+use super::comparison::ExperimentReport;
+use super::text::{range, refused, wrap};
 use crate::experiment::Experiment;
-
-/// The width of the terminal.
-pub(super) const WIDTH: usize = 80;
 
 /// A column of counts: its head, and its number in a round.
 type Count = (&'static str, fn(&RoundReport) -> i64);
@@ -75,14 +71,6 @@ fn two_lines(head: &str) -> String {
     if head.contains('\n') { head.to_owned() } else { format!("\n{head}") }
 }
 
-/// Returns the lowest and the highest value.
-pub(super) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
-    match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
-        (min, max) if min == max => min.to_string(),
-        (min, max) => format!("{min}–{max}"),
-    }
-}
-
 fn speeds(strategies: &[StrategyReport]) -> String {
     let heads = [
         "inventory's\nstrategy",
@@ -128,14 +116,6 @@ fn ratios(strategies: &[StrategyReport]) -> String {
         return String::new();
     }
     wrap(&format!("raft serves as many buyers per second as {}", ratios.join(", ")), 2)
-}
-
-/// Breaks a text between words, and indents all lines except the first.
-pub fn wrap(text: &str, indent: usize) -> String {
-    let indent = " ".repeat(indent);
-    // Flags and URLs stay whole, so that they can be copied.
-    let options = Options::new(WIDTH).break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(text, options.subsequent_indent(&indent)) + "\n"
 }
 
 #[cfg(test)]

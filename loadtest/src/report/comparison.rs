@@ -1,0 +1,70 @@
+//! The result of a comparison, as `report.json` has it.
+
+use buyers::StrategyReport;
+use serde::Serialize;
+use service_kit::Machine;
+use ticketing_types::Strategy;
+
+use super::profiles::Profiles;
+use super::timeline::Timeline;
+use crate::experiment::Experiment;
+
+/// The content of `report.json`.
+#[derive(Debug, Clone, Serialize)]
+pub struct Comparison {
+    /// The version of this program, and the profile of its build.
+    pub version: String,
+    /// The profiles of both programs. Figures of a debug build say nothing about speed.
+    pub profiles: Profiles,
+    /// The machine.
+    pub machine: Machine,
+    /// The settings of the rounds, and the shop, in a sentence.
+    pub settings: String,
+    /// The experiments that were run.
+    pub experiments: Vec<ExperimentReport>,
+    /// The sides of the experiment "the last tickets": one per strategy.
+    pub strategies: Vec<StrategyReport>,
+    /// The sales in the first round of each strategy.
+    pub timelines: Vec<Timeline>,
+}
+
+/// The result of an experiment.
+#[derive(Debug, Clone, Serialize)]
+pub struct ExperimentReport {
+    /// The experiment.
+    pub name: Experiment,
+    /// What happens in it, in a few words.
+    pub scenario: String,
+    /// The one thing that differs between its sides.
+    pub differs: &'static str,
+    /// The settings that its sides share.
+    pub same: String,
+    /// Its sides.
+    pub sides: Vec<SideReport>,
+}
+
+impl ExperimentReport {
+    pub(super) fn description(&self) -> String {
+        let text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
+        let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
+        match self.name {
+            Experiment::LastTickets if has(Strategy::RaftUnfenced) && has(Strategy::Raft) => {
+                text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's version."
+            }
+            Experiment::LastTickets if has(Strategy::Raft) => {
+                text + " raft is the lock and a check of the fencing token and the row's version."
+            }
+            _ => text,
+        }
+    }
+}
+
+/// The result of one side of an experiment.
+#[derive(Debug, Clone, Serialize)]
+pub struct SideReport {
+    /// Its value of the setting that differs.
+    pub setting: &'static str,
+    /// Its verdict and its rounds.
+    #[serde(flatten)]
+    pub result: StrategyReport,
+}

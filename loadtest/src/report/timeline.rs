@@ -1,0 +1,93 @@
+//! When each sale of a round read and wrote the stock, and which sales used an old number.
+
+use std::collections::BTreeMap;
+
+use buyers::Record;
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+use ticketing_types::Strategy;
+
+/// When the sales of one round read and wrote the stock.
+#[derive(Debug, Clone, Serialize)]
+pub struct Timeline {
+    /// The strategy.
+    pub strategy: Strategy,
+    /// The sale that read first comes first.
+    pub sales: Vec<Sale>,
+}
+
+/// One sale. Times are in milliseconds after the first read.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Sale {
+    /// When it read the stock.
+    pub read_ms: f64,
+    /// When it wrote the stock.
+    pub written_ms: f64,
+    /// Whether it used an old number: an earlier sale of the event had read the same one, and had not written yet.
+    pub collides: bool,
+}
+
+impl Timeline {
+    /// Creates the timeline from the answers to a burst.
+    pub fn of(strategy: Strategy, records: &[Record]) -> Self {
+        let mut sales: Vec<_> = records
+            .iter()
+            .filter_map(|Record { answer, .. }| {
+                let (timings, ticket) = answer.timings.zip(answer.tickets.first())?;
+                Some((
+                    timings.read_at?,
+                    timings.written_at?,
+                    ticket.event_id.as_str(),
+                    timings.available_read,
+                ))
+            })
+            .collect();
+        sales.sort();
+        let first = sales.first().map(|(read, ..)| *read).unwrap_or_default();
+        let ms = |time: DateTime<Utc>| (time - first).as_seconds_f64() * 1000.0;
+        let mut last_writes = BTreeMap::new();
+        let sales = sales.into_iter().map(|(read, written, event, available)| {
+            let last_write = last_writes.entry((event, available)).or_insert(first);
+            // A conditional update has no number, because its write does not depend on the read.
+            let collides = available.is_some() && read < *last_write;
+            *last_write = written.max(*last_write);
+            Sale { read_ms: ms(read), written_ms: ms(written), collides }
+        });
+        Self { strategy, sales: sales.collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use buyers::{Answer, Plan, RunId};
+
+    use super::*;
+
+    #[test]
+    fn only_sales_that_use_the_same_number_of_one_event_at_the_same_time_collide() {
+        let plan = Plan::new(RunId::named("test"), Strategy::None);
+        let record = |(event, available, read, written): (&str, Option<i64>, i64, i64)| {
+            let at = |ms| DateTime::from_timestamp_millis(ms).expect("a time").to_rfc3339();
+            let body = serde_json::json!({ "tickets": [{"id": "t-1", "event_id": event}], "timings": {
+                "total_ms": 1.0, "lock_wait_ms": 0.0, "section_ms": 1.0, "payment_ms": 0.0,
+                "read_at": at(read), "written_at": at(written), "available_read": available,
+            }});
+            let answer = Answer::parse(201, false, None, body.to_string().as_bytes());
+            Record::new(&plan.burst_order(0), 0, Duration::ZERO, Duration::ZERO, answer)
+        };
+        let collisions = |sales: &[(&str, Option<i64>, i64, i64)]| {
+            let records: Vec<_> = sales.iter().copied().map(record).collect();
+            let timeline = Timeline::of(Strategy::None, &records);
+            assert_eq!(timeline.sales[0].read_ms, 0.0);
+            timeline.sales.iter().map(|sale| sale.collides).collect::<Vec<_>>()
+        };
+        let first = ("a", Some(9), 10, 20);
+        assert_eq!(collisions(&[("a", Some(9), 15, 30), first]), [false, true]);
+        assert_eq!(collisions(&[first, ("a", Some(9), 25, 30)]), [false, false], "a seat was released");
+        assert_eq!(collisions(&[first, ("a", Some(8), 15, 30)]), [false, false], "it saw the first write");
+        assert_eq!(collisions(&[first, ("b", Some(9), 15, 30)]), [false, false], "another event");
+        assert_eq!(collisions(&[("a", None, 10, 20), ("a", None, 15, 30)]), [false, false], "atomic");
+    }
+}
