@@ -1,4 +1,6 @@
-//! Compares a cart with the stock, and adds up its price. Pure.
+//! Decides whether a cart can be held, and adds up its price.
+//!
+//! This is step 3 of the critical section (`place.rs`). It is pure: it uses only what the section has read.
 
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::stepping::Step;
@@ -18,13 +20,18 @@ pub(crate) struct Stock {
     pub(crate) fencing_token: i64,
     /// Seats of this event that the buyer holds or owns; 0 if the event has no limit.
     pub(crate) held_or_owned: i64,
-    /// Whether the cart wants more than is free, and a placed hold or a cancellation may return some.
+    /// Whether seats may become free again, from a placed hold or a cancelled purchase. Always `false` if enough are free.
     pub(crate) may_return: bool,
     /// Whether the id of the hold is in use.
     pub(crate) hold_exists: bool,
 }
 
 impl Stock {
+    /// Whether no seat is free, and none can become free.
+    fn is_sold_out_forever(&self) -> bool {
+        self.available == 0 && !self.may_return
+    }
+
     /// Describes this read for a breakpoint.
     pub(crate) fn step(&self) -> Step {
         Step::ReadStock { available: self.available, version: self.version }
@@ -39,34 +46,27 @@ pub(crate) struct CartEvent<'a> {
     pub(crate) stock: Stock,
 }
 
-/// Returns the price of a cart, or why it cannot be held.
+/// Returns the price of a cart, or the first reason why it cannot be held.
 pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, InventoryError> {
-    // Checkout gives this answer from memory, without knowing the buyer's limit or the prices. A retry must get the same.
-    if cart.iter().all(|event| event.stock.available == 0 && !event.stock.may_return) {
-        check_seats(cart)?;
+    let short = short_lines(cart);
+
+    // 1. If all events are sold out forever, no other reason counts. Checkout remembers such events and answers "sold out"
+    //    itself, without knowing prices or limits (its `domain/sold_out.rs`). Both services must give the same answer.
+    if cart.iter().all(|event| event.stock.is_sold_out_forever()) {
+        return Err(InventoryError::SoldOut(short));
     }
+
+    // 2. The price and the limit per buyer come before missing seats, because waiting for seats would not help this buyer.
     let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
-    compare(cart)?;
-    Ok(price)
+    cart.iter().try_for_each(check_limit)?;
+
+    // 3. Every event must have enough free seats.
+    if short.is_empty() { Ok(price) } else { Err(InventoryError::SoldOut(short)) }
 }
 
-/// Fails unless every event has enough seats for the cart.
-///
-/// The limit per buyer comes first: waiting does not change it, but seats may return.
-fn compare(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
-    for CartEvent { id, quantity, stock } in cart {
-        let requested = i64::from(*quantity);
-        if let Some(limit) = stock.max_per_buyer.filter(|limit| stock.held_or_owned + requested > *limit) {
-            let (event_id, held_or_owned) = ((*id).clone(), stock.held_or_owned);
-            return Err(InventoryError::LimitReached { event_id, limit, held_or_owned, requested });
-        }
-    }
-    check_seats(cart)
-}
-
-fn check_seats(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
-    let short: Vec<_> = cart
-        .iter()
+/// Returns the events that have fewer free seats than the cart wants.
+fn short_lines(cart: &[CartEvent<'_>]) -> Vec<ShortLine> {
+    cart.iter()
         .filter(|event| event.stock.available < i64::from(event.quantity))
         .map(|event| ShortLine {
             event_id: event.id.clone(),
@@ -74,8 +74,18 @@ fn check_seats(cart: &[CartEvent<'_>]) -> Result<(), InventoryError> {
             available: event.stock.available,
             may_return: event.stock.may_return,
         })
-        .collect();
-    if short.is_empty() { Ok(()) } else { Err(InventoryError::SoldOut(short)) }
+        .collect()
+}
+
+/// Fails if the buyer would have more seats of this event than its limit allows.
+fn check_limit(event: &CartEvent<'_>) -> Result<(), InventoryError> {
+    let (held_or_owned, requested) = (event.stock.held_or_owned, i64::from(event.quantity));
+    match event.stock.max_per_buyer {
+        Some(limit) if held_or_owned + requested > limit => {
+            Err(InventoryError::LimitReached { event_id: event.id.clone(), limit, held_or_owned, requested })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Adds up (price, quantity). All prices must have the same currency.
@@ -117,8 +127,8 @@ mod tests {
 
     /// The events that are short, as (event, requested, available).
     fn short(cart: &[CartEvent<'_>]) -> Vec<(String, u32, i64)> {
-        match compare(cart) {
-            Ok(()) => Vec::new(),
+        match price_if_available(cart) {
+            Ok(_) => Vec::new(),
             Err(InventoryError::SoldOut(short)) => short
                 .into_iter()
                 .map(|line| (line.event_id.to_string(), line.requested, line.available))
@@ -147,13 +157,23 @@ mod tests {
         let mut line = wanted(&a, 2, 10);
         line.stock.max_per_buyer = Some(3);
         line.stock.held_or_owned = 1;
-        assert!(compare(std::slice::from_ref(&line)).is_ok());
+        assert!(price_if_available(std::slice::from_ref(&line)).is_ok());
         line.stock.held_or_owned = 2;
-        let refusal = compare(&[line]);
+        let refusal = price_if_available(&[line]);
         assert!(matches!(
             refusal,
             Err(InventoryError::LimitReached { limit: 3, held_or_owned: 2, requested: 2, .. })
         ));
+    }
+
+    #[test]
+    fn the_limit_comes_before_missing_seats_unless_the_cart_is_sold_out_forever() {
+        let a = event("a");
+        let mut line = wanted(&a, 2, 0);
+        line.stock.max_per_buyer = Some(1);
+        assert_eq!(short(std::slice::from_ref(&line)), [("a".to_owned(), 2, 0)]);
+        line.stock.may_return = true;
+        assert!(matches!(price_if_available(&[line]), Err(InventoryError::LimitReached { .. })));
     }
 
     fn money(amount_minor: i64, code: &str) -> Money {

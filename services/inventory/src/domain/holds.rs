@@ -1,8 +1,8 @@
 //! Ends holds: a hold is confirmed, released or expires, each exactly once.
 //!
-//! None of this takes a lock. A confirm changes no stock: the seats were held and are now sold, and both are counted. A release
-//! adds to `available` in the same transaction that ends the hold. A buyer who has read `available` before reads again, because
-//! the version has changed.
+//! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the seats. Releasing
+//! adds to `available` in the same transaction that ends the hold. A request that has read `available` before reads again,
+//! because the version has changed.
 
 use ticketing_types::inventory::{ConfirmedHold, HoldStatus};
 use ticketing_types::{CallContext, HoldId, Strategy};
@@ -26,6 +26,7 @@ impl Inventory {
             self.faults.at(AFTER_CONFIRM, context).scope(id.as_str()).hit().await?;
             return Ok(ConfirmedHold { id, tickets });
         }
+        // This request has not confirmed the hold. Its status says why.
         match self.store.find_hold(&id).await?.ok_or(InventoryError::HoldNotFound)?.status {
             HoldStatus::Confirmed => Ok(ConfirmedHold { tickets: self.store.tickets(&id).await?, id }),
             HoldStatus::Closed | HoldStatus::Released => Err(InventoryError::HoldClosed),
@@ -39,6 +40,7 @@ impl Inventory {
         if self.store.release(id, strategy, store::now()).await? {
             return Ok(());
         }
+        // The hold has ended before. That is an error only if its seats are sold.
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
             _ => Ok(()),

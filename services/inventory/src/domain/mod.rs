@@ -5,7 +5,7 @@
 //! | [`place`] | places a hold: the critical section of the laboratory |
 //! | [`request`] | a request for a hold, and its retries |
 //! | [`waiting`] | waits for the lock while the cart has a chance |
-//! | [`cart`] | compares a cart with the stock, and adds up its price |
+//! | [`cart`] | decides whether a cart can be held, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
 //! | [`error`] | why a request failed |
 

@@ -2,7 +2,7 @@
 //!
 //! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and both get a ticket. The
 //! section is the same under every strategy. What differs is the lock around it, and what the write checks:
-//! `store/section.rs` has the SQL. The breakpoints do nothing unless the page runs this request step by step.
+//! `store/section.rs` has that SQL. The breakpoints do nothing unless the page runs this request step by step.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,20 +16,17 @@ use tracing::{Instrument as _, debug_span};
 
 use super::cart::{self, CartEvent};
 use super::error::InventoryError;
-use super::request::HoldRequest;
+use super::request::{HoldRequest, Placed};
 use super::{CRITICAL_SECTION, Inventory};
 use crate::store::{HoldWrite, statement};
 
-/// The new hold; `None` if an earlier request has used its id.
-type Placed = Result<Option<HoldView>, InventoryError>;
-
 impl Inventory {
     /// Holds all seats of the cart or none.
-    pub(super) async fn place(&self, request: Arc<HoldRequest>) -> Placed {
+    pub(super) async fn place(&self, request: Arc<HoldRequest>) -> Result<Placed, InventoryError> {
         let deadline = Instant::now() + self.settings.lock_wait;
 
         // 1. Lock the events of the cart. The lock ends when `entry` is dropped.
-        let Some(entry) = self.lock(&request, deadline).await? else { return Ok(None) };
+        let Some(entry) = self.lock(&request, deadline).await? else { return Ok(Placed::IdInUse) };
 
         // The rest has its own task. A client that disconnects must not end the lock while a commit is on its way.
         let this = self.clone();
@@ -37,36 +34,47 @@ impl Inventory {
         self.tasks.finish(section.instrument(debug_span!("critical section"))).await
     }
 
-    async fn section(&self, mut entry: Entry, request: &HoldRequest, deadline: Instant) -> Placed {
+    async fn section(
+        &self,
+        mut entry: Entry,
+        request: &HoldRequest,
+        deadline: Instant,
+    ) -> Result<Placed, InventoryError> {
         let context = &request.context;
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
         loop {
             // 2. Read the stock. `row` and `advisory` do so in the transaction that has their lock.
             let mut tx = entry.transaction().await?;
-            let Some(cart) = self.read(request, tx.as_mut()).await? else { return Ok(None) };
-            let (read_at, event_id) = (Utc::now(), cart[0].id);
-            entry.breakpoint(context, cart[0].stock.step()).await;
+            let Some(cart) = self.read(request, tx.as_mut()).await? else { return Ok(Placed::IdInUse) };
+            let (read_at, first) = (Utc::now(), &cart[0]);
+            entry.breakpoint(context, first.stock.step()).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.
             let price = cart::price_if_available(&cart)?;
-            let fault = self.faults.at(CRITICAL_SECTION, context).scope(event_id.as_str());
+            let fault = self.faults.at(CRITICAL_SECTION, context).scope(first.id.as_str());
             entry.between_read_and_write(fault).await?;
 
             // 4. Write. Only the write can notice that the stock has changed since the read.
             let hold = request.hold(price, self.settings.hold_ttl);
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
-            entry.after_write(matches!(write, HoldWrite::Stale(_) | HoldWrite::Lost));
+            entry.after_write(matches!(write, HoldWrite::StaleToken(_) | HoldWrite::StockChanged));
             entry.breakpoint_with(context, write.step(), Some(statement(entry.rule))).await;
             match write {
-                HoldWrite::Written => return Ok(Some(with_timings(hold, &entry, &cart, read_at))),
-                HoldWrite::HoldExists => return Ok(None),
+                HoldWrite::Written => return Ok(Placed::New(with_timings(hold, &entry, first, read_at))),
+                HoldWrite::IdInUse => return Ok(Placed::IdInUse),
                 // This process was paused, and the next holder of the lock has written.
-                HoldWrite::Stale(event_id) => return Err(self.refuse_late_write(&event_id).await),
-                HoldWrite::Lost if entry.is_lost() => return Err(self.refuse_late_write(event_id).await),
-                // Another request has changed the stock: read again.
-                HoldWrite::Lost if attempts.again().await => {}
-                HoldWrite::Lost => return Err(InventoryError::Contended),
+                HoldWrite::StaleToken(event_id) => return Err(self.refuse_late_write(&event_id).await),
+                // A request that has lost its lock must not try again: it would read and write without a lock.
+                HoldWrite::StockChanged if entry.is_lost() => {
+                    return Err(self.refuse_late_write(first.id).await);
+                }
+                // Read again after a short pause, until the deadline.
+                HoldWrite::StockChanged => {
+                    if !attempts.again().await {
+                        return Err(InventoryError::Contended);
+                    }
+                }
             }
         }
     }
@@ -82,13 +90,13 @@ impl Inventory {
 }
 
 /// Adds what the section has read and when. The page draws the race from it.
-fn with_timings(hold: HoldView, entry: &Entry, cart: &[CartEvent<'_>], read_at: DateTime<Utc>) -> HoldView {
+fn with_timings(hold: HoldView, entry: &Entry, event: &CartEvent<'_>, read_at: DateTime<Utc>) -> HoldView {
     let timings = SectionTimings {
         lock_wait_ms: entry.waited.as_secs_f64() * 1000.0,
         section_ms: entry.inside().as_secs_f64() * 1000.0,
         read_at: Some(read_at),
         written_at: Some(Utc::now()),
-        available_read: (entry.rule != WriteRule::Conditional).then_some(cart[0].stock.available),
+        available_read: (entry.rule != WriteRule::Conditional).then_some(event.stock.available),
     };
     HoldView { timings, ..hold }
 }

@@ -23,6 +23,13 @@ pub(crate) struct HoldRequest {
     pub(crate) context: CallContext,
 }
 
+/// The result of the critical section.
+pub(super) enum Placed {
+    New(HoldView),
+    /// An earlier request has used the hold's id. Nothing was written.
+    IdInUse,
+}
+
 impl HoldRequest {
     /// Returns the hold that this request would get now.
     pub(super) fn hold(&self, amount: Money, default_ttl: Duration) -> HoldView {
@@ -41,11 +48,13 @@ impl Inventory {
     /// Holds all seats of the cart or none. Returns the hold, and whether this request has placed it.
     pub(crate) async fn place_hold(&self, request: HoldRequest) -> Result<(HoldView, bool), InventoryError> {
         let request = Arc::new(request);
-        let Some(hold) = self.place(request.clone()).await? else {
-            return self.placed_before(&request).await;
-        };
-        self.faults.at(AFTER_HOLD, &request.context).scope(request.id.as_str()).hit().await?;
-        Ok((hold, true))
+        match self.place(request.clone()).await? {
+            Placed::New(hold) => {
+                self.faults.at(AFTER_HOLD, &request.context).scope(request.id.as_str()).hit().await?;
+                Ok((hold, true))
+            }
+            Placed::IdInUse => Ok((self.placed_before(&request).await?, false)),
+        }
     }
 
     /// Reads the stock of every event of the cart. `None` if the hold's id is in use.
@@ -71,8 +80,8 @@ impl Inventory {
         Ok(Some(cart))
     }
 
-    /// The answer to a request whose id was used before.
-    async fn placed_before(&self, request: &HoldRequest) -> Result<(HoldView, bool), InventoryError> {
+    /// Returns the hold that has this request's id. Fails unless it is still valid and the request is its retry.
+    async fn placed_before(&self, request: &HoldRequest) -> Result<HoldView, InventoryError> {
         let hold = self.store.find_hold(&request.id).await?.ok_or(sqlx::Error::RowNotFound)?;
         match hold.status {
             HoldStatus::Closed | HoldStatus::Released => return Err(InventoryError::HoldClosed),
@@ -83,23 +92,20 @@ impl Inventory {
         }
         let body = &request.body;
         let lines = self.store.hold_lines(&request.id).await?;
+        let requested =
+            body.items.lines().iter().map(|line| (&line.event_id, i64::from(line.quantity.get())));
         let is_same = hold.buyer.as_ref() == Some(&body.buyer)
             && hold.ttl_ms == body.ttl_ms.map(|ttl| ttl.get().into())
-            && lines.iter().map(|(event_id, quantity)| (event_id, *quantity)).eq(body
-                .items
-                .lines()
-                .iter()
-                .map(|line| (&line.event_id, i64::from(line.quantity.get()))));
+            && lines.iter().map(|(event_id, quantity)| (event_id, *quantity)).eq(requested);
         if !is_same {
             return Err(InventoryError::HoldMismatch);
         }
-        let view = HoldView {
+        Ok(HoldView {
             id: request.id.clone(),
             items: body.items.clone(),
             amount: hold.amount,
             expires_at: hold.expires_at,
             timings: SectionTimings::default(),
-        };
-        Ok((view, false))
+        })
     }
 }

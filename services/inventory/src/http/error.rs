@@ -1,4 +1,4 @@
-//! Turns an [`InventoryError`] into a response. Only this file knows the HTTP statuses.
+//! Turns an [`InventoryError`] into a response. The handlers choose the status of a success.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! The handlers for holds.
+//! The routes of holds: place, confirm, cancel and release.
+//!
+//! Each handler reads its request, calls the domain and writes the answer. `error.rs` turns errors into responses.
 
 use axum::Json;
 use axum::extract::State;

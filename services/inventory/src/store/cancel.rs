@@ -8,7 +8,7 @@ use ticketing_types::inventory::HoldStatus;
 use ticketing_types::{EventId, HoldId};
 
 use super::Store;
-use super::finish::RETURN;
+use super::release::RETURN;
 
 const CANCEL: &str =
     "update hold set cancelled_at = $2 where hold_id = $1 and status = 'confirmed' and cancelled_at is null";

@@ -2,17 +2,21 @@
 //!
 //! | file | statements |
 //! |---|---|
-//! | [`section`] | the read and the write of the critical section |
-//! | [`finish`] | confirm, release, expire |
+//! | [`stock`] | the read of the critical section |
+//! | [`section`] | the write of the critical section |
+//! | [`confirm`] | turns holds into tickets |
+//! | [`release`] | ends holds without a sale: release, expire |
 //! | [`cancel`] | cancels tickets |
 //! | [`events`] | events |
 //! | [`audit`] | what the audit reads |
 
 mod audit;
 mod cancel;
+mod confirm;
 mod events;
-mod finish;
+mod release;
 mod section;
+mod stock;
 #[cfg(test)]
 mod tests;
 
@@ -50,7 +54,7 @@ pub(crate) struct Hold {
 impl Store {
     pub(crate) async fn connect(url: &str) -> anyhow::Result<Self> {
         let db = Db::connect(url, MIGRATIONS).await?;
-        let confirms = Batch::start(db.clone(), |db, ids| Box::pin(finish::confirm(db, ids)));
+        let confirms = Batch::start(db.clone(), |db, ids| Box::pin(confirm::confirm(db, ids)));
         Ok(Self { db, confirms })
     }
 

@@ -1,20 +1,20 @@
-//! The read and the write of the critical section.
+//! The write of the critical section: takes the seats from the stock, and inserts the hold.
 //!
 //! One `update` decides whether a buyer gets the seats. There are four of them, one for each [`WriteRule`]. If it changes the
-//! event's row, the hold is inserted in the same transaction.
+//! event's row, the hold is inserted in the same transaction. `stock.rs` has the read that comes before.
 //!
-//! Every write adds one to the row's `version`. So the strategies that promise to be right are right together, on one event
-//! (decision 0013).
+//! Every write adds one to the row's `version`. So the correct strategies notice each other's writes, and can sell the same
+//! event at the same time (decision 0013).
 
 use futures::TryFutureExt as _;
 use guard::WriteRule;
-use service_db::{ConditionalWrite, Ended, NewRow, Tx, in_time, with_reader, with_tx, with_writer};
+use service_db::{ConditionalWrite, Ended, NewRow, Tx, in_time, with_reader, with_writer};
 use ticketing_types::inventory::HoldView;
 use ticketing_types::stepping::Step;
-use ticketing_types::{Buyer, EventId, HoldId, HoldTtlMs};
+use ticketing_types::{EventId, HoldTtlMs};
 
 use super::{Store, now};
-use crate::domain::cart::{CartEvent, Stock};
+use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
 /// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`: trusts the read. If another request has sold a seat since, this
@@ -40,33 +40,17 @@ const CONDITIONAL: &str = "
     update event set available = available - $quantity, version = version + 1
     where event_id = $event_id and available >= $quantity";
 
-/// Reads the event `$1` for the buyer `$2`, whose hold `$3` wants `$4` seats. One statement, so that all of it is of the same
-/// moment. `cross join` lets SQLite begin with the few holds that matter, and not with all that was ever sold.
-pub(super) const READ: &str = "
-    select e.amount_minor, e.currency, e.max_per_buyer, e.available, e.version, e.fencing_token,
-        case when e.max_per_buyer is null then 0 else (
-            select cast(coalesce(sum(i.quantity), 0) as bigint) from hold h cross join hold_item i
-            where h.buyer = $2 and h.status in ('placed', 'confirmed') and h.cancelled_at is null
-              and i.hold_id = h.hold_id and i.event_id = e.event_id
-        ) end as held_or_owned,
-        e.available < $4 and (e.resell_cancelled or exists (
-            select 1 from hold h cross join hold_item i
-            where h.status = 'placed' and i.hold_id = h.hold_id and i.event_id = e.event_id
-        )) as may_return,
-        exists (select 1 from hold h where h.hold_id = $3) as hold_exists
-    from event e where e.event_id = $1";
-
-/// The result of the section's write. Everything but `Written` was rolled back.
+/// The result of the section's write. Only `Written` has changed anything.
 #[derive(Debug, PartialEq)]
 pub(crate) enum HoldWrite {
     /// The seats are held.
     Written,
-    /// The id is in use: the same request was sent twice at the same time.
-    HoldExists,
-    /// The row of this event has seen a newer fencing token.
-    Stale(EventId),
-    /// Another request has changed the event since the read. Read again.
-    Lost,
+    /// The hold's id is in use: the same request was sent twice at the same time.
+    IdInUse,
+    /// A later holder of the lock has written this event: its row has a newer fencing token.
+    StaleToken(EventId),
+    /// Another request has changed the stock since the read.
+    StockChanged,
 }
 
 impl HoldWrite {
@@ -74,39 +58,23 @@ impl HoldWrite {
     pub(crate) fn step(&self) -> Step {
         match self {
             Self::Written => Step::Written,
-            Self::Stale(_) => Step::RefusedToken,
-            Self::HoldExists | Self::Lost => Step::RefusedChange,
+            Self::StaleToken(_) => Step::RefusedToken,
+            Self::IdInUse | Self::StockChanged => Step::RefusedChange,
         }
     }
 }
 
-impl Store {
-    /// The section's read of an event. In a transaction that has locked the event, the read comes after the lock.
-    pub(crate) async fn read_stock(
-        &self,
-        event_id: &EventId,
-        quantity: u32,
-        buyer: &Buyer,
-        hold_id: &HoldId,
-        tx: Option<&mut Tx>,
-    ) -> sqlx::Result<Option<Stock>> {
-        let quantity = i64::from(quantity);
-        match tx {
-            Some(tx) => with_tx!(tx, c => {
-                let read = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
-                in_time(read.fetch_optional(c)).await
-            }),
-            None => with_reader!(self.db, c => {
-                sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity).fetch_optional(c).await
-            }),
-        }
-    }
+/// What the `update`s of a cart have done.
+enum Seats<'a> {
+    Taken,
+    /// The write of this event was refused, so nothing was written.
+    Refused(&'a EventId),
+}
 
-    /// The section's write: the stock of every event, and the hold, in one transaction.
+impl Store {
+    /// Takes the seats of every event of the cart and inserts the hold: all of it, or nothing.
     ///
-    /// `locked` is the transaction of a strategy that locks in the database.
-    ///
-    /// `cart` is in the order of the event ids, for all carts alike, so that the row locks cannot form a circle.
+    /// `locked` is the open transaction of `row` and `advisory`, which contains their lock.
     pub(crate) async fn write_hold(
         &self,
         rule: WriteRule,
@@ -115,46 +83,61 @@ impl Store {
         cart: &[CartEvent<'_>],
         locked: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
-        // Returns the event whose write was refused, if there is one.
-        let write = |mut tx: Tx| async move {
-            // The hold is inserted together with the first event.
-            let mut rows = rows_of_hold(rule, request, hold);
-            for event in cart {
-                let write = take_seats(rule, event).then_insert(rows.drain(..));
-                if !write.run(&mut tx).await? || self.exceeds_limit(rule, request, event, &mut tx).await? {
-                    return Ok(tx.rollback(Some(event.id)));
-                }
+        let seats = match cart {
+            // The usual case. It has nothing to roll back, and saves the round trips of `begin` and `commit`.
+            [event] if locked.is_none() && limit_to_recheck(rule, event).is_none() => {
+                self.write_in_one_statement(rule, request, hold, event).await
             }
-            Ok(tx.commit(None))
+            _ => self.write_in_transaction(rule, request, hold, cart, locked).await,
         };
-        let refused = match (locked, cart) {
-            (Some(tx), _) => in_time(write(tx)).and_then(Ended::finish).await,
-            // One statement, and nothing after it that could need a rollback.
-            (None, [event]) if limit_to_check(rule, event).is_none() => {
-                let write = take_seats(rule, event).then_insert(rows_of_hold(rule, request, hold));
-                write.commit(&self.db).await.map(|is_written| (!is_written).then_some(event.id))
-            }
-            _ => self.db.write(write).await,
-        };
-        match refused {
-            Ok(None) => Ok(HoldWrite::Written),
-            Ok(Some(event_id)) => self.why_refused(rule, event_id).await,
-            // Two requests used one id at the same moment.
-            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::HoldExists),
+        match seats {
+            Ok(Seats::Taken) => Ok(HoldWrite::Written),
+            Ok(Seats::Refused(event_id)) => self.why_refused(rule, event_id).await,
+            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::IdInUse),
             Err(error) => Err(error),
         }
     }
 
-    /// Finds out whether the token has refused a write, or the version.
-    async fn why_refused(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
-        const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
-        let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::Lost) };
-        let newest: i64 =
-            with_reader!(self.db, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
-        Ok(if newest > token { HoldWrite::Stale(event_id.clone()) } else { HoldWrite::Lost })
+    async fn write_in_one_statement<'a>(
+        &self,
+        rule: WriteRule,
+        request: &HoldRequest,
+        hold: &HoldView,
+        event: &CartEvent<'a>,
+    ) -> sqlx::Result<Seats<'a>> {
+        let write = take_seats(rule, event).then_insert(rows_of_hold(rule, request, hold));
+        let is_written = write.commit(&self.db).await?;
+        Ok(if is_written { Seats::Taken } else { Seats::Refused(event.id) })
     }
 
-    /// Counts the buyer's seats again after the write. The event's row is locked now, so no further hold can come.
+    async fn write_in_transaction<'a>(
+        &self,
+        rule: WriteRule,
+        request: &HoldRequest,
+        hold: &HoldView,
+        cart: &[CartEvent<'a>],
+        locked: Option<Tx>,
+    ) -> sqlx::Result<Seats<'a>> {
+        let write_cart = |mut tx: Tx| async move {
+            let mut hold_rows = rows_of_hold(rule, request, hold);
+            // Every cart is sorted by event id, so two transactions lock their rows in the same order and cannot deadlock.
+            for event in cart {
+                // The first event takes all of `hold_rows` with it, which saves a round trip.
+                let is_written =
+                    take_seats(rule, event).then_insert(hold_rows.drain(..)).run(&mut tx).await?;
+                if !is_written || self.exceeds_limit(rule, request, event, &mut tx).await? {
+                    return Ok(tx.rollback(Seats::Refused(event.id)));
+                }
+            }
+            Ok(tx.commit(Seats::Taken))
+        };
+        match locked {
+            Some(tx) => in_time(write_cart(tx)).and_then(Ended::finish).await,
+            None => self.db.write(write_cart).await,
+        }
+    }
+
+    /// Counts the buyer's seats again after the write. The write has locked the event's row, so this count stays true.
     async fn exceeds_limit(
         &self,
         rule: WriteRule,
@@ -162,9 +145,18 @@ impl Store {
         event: &CartEvent<'_>,
         tx: &mut Tx,
     ) -> sqlx::Result<bool> {
-        let Some(limit) = limit_to_check(rule, event) else { return Ok(false) };
+        let Some(limit) = limit_to_recheck(rule, event) else { return Ok(false) };
         let stock = self.read_stock(event.id, 0, &request.body.buyer, &request.id, Some(tx)).await?;
         Ok(stock.is_some_and(|stock| stock.held_or_owned > limit))
+    }
+
+    /// Finds out which condition has refused a write. The `update` only reports that it has changed no row.
+    async fn why_refused(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
+        const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
+        let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::StockChanged) };
+        let newest: i64 =
+            with_reader!(self.db, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
+        Ok(if newest > token { HoldWrite::StaleToken(event_id.clone()) } else { HoldWrite::StockChanged })
     }
 
     /// Counts a write that came too late, after its transaction was rolled back.
@@ -187,7 +179,7 @@ pub(crate) fn statement(rule: WriteRule) -> &'static str {
 
 /// Returns the write that takes the seats of one event.
 fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
-    // The audit checks that the accepted tokens never fall.
+    // The audit checks that the accepted tokens never decrease.
     let accepted_token = rule.fencing_token().map(|token| {
         NewRow::of("accepted_token")
             .set("event_id", event.id.as_str())
@@ -226,8 +218,8 @@ fn rows_of_hold(rule: WriteRule, request: &HoldRequest, hold: &HoldView) -> Vec<
     [row].into_iter().chain(lines).collect()
 }
 
-/// Returns the limit per buyer if the write does not keep it: [`CONDITIONAL`] does not notice a hold that the buyer got since
-/// the read.
-fn limit_to_check(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
+/// Returns the limit per buyer if it must be checked again after the write. [`CONDITIONAL`] compares no version, so it does not
+/// notice that the same buyer got another hold since the read.
+fn limit_to_recheck(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
     event.stock.max_per_buyer.filter(|_| rule == WriteRule::Conditional)
 }

@@ -69,7 +69,7 @@ testkit::for_each_engine! {
         assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::Written);
         assert_eq!(fixture.place("h2", WriteRule::Fenced(7)).await, HoldWrite::Written);
         // Token 6 was paused between its read and this write.
-        assert_eq!(fixture.place("h3", WriteRule::Fenced(6)).await, HoldWrite::Stale(fixture.event.clone()));
+        assert_eq!(fixture.place("h3", WriteRule::Fenced(6)).await, HoldWrite::StaleToken(fixture.event.clone()));
         let h3 = HoldId::parse("h3").expect("an id");
         assert_eq!(fixture.store.find_hold(&h3).await.expect("a look"), None);
         fixture.store.count_refused_token(&fixture.event).await.expect("counted");
@@ -94,12 +94,12 @@ testkit::for_each_engine! {
                 let read = fixture.read().await;
                 let between = id();
                 assert_eq!(fixture.place(&between, other).await, HoldWrite::Written, "{other:?}");
-                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::Lost, "{rule:?} after {other:?}");
+                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::StockChanged, "{rule:?} after {other:?}");
 
                 let read = fixture.read().await;
                 let between = HoldId::parse(between).expect("an id");
                 assert!(fixture.store.release(&between, Strategy::Atomic, now()).await.expect("a release"));
-                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::Lost, "{rule:?} after a release");
+                assert_eq!(fixture.place_having_read(&id(), rule, read).await, HoldWrite::StockChanged, "{rule:?} after a release");
             }
         }
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
@@ -111,7 +111,7 @@ testkit::for_each_engine! {
         let fixture = Fixture::new(&db, 5).await;
         let read = fixture.read().await;
         assert_eq!(fixture.place_having_read("h1", WriteRule::Plain, read).await, HoldWrite::Written);
-        assert_eq!(fixture.place_having_read("h2", WriteRule::CompareVersion, read).await, HoldWrite::Lost);
+        assert_eq!(fixture.place_having_read("h2", WriteRule::CompareVersion, read).await, HoldWrite::StockChanged);
         // The second writer wrote what the first had already taken: two are held, one is gone.
         assert_eq!(fixture.place_having_read("h3", WriteRule::Plain, read).await, HoldWrite::Written);
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
@@ -160,7 +160,7 @@ testkit::for_each_engine! {
 async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
     let db = testkit::sqlite();
     let store = Store::connect(db.url()).await.expect("a store");
-    for (statement, table) in [(super::section::READ, " i "), (super::audit::HOLDS, " t ")] {
+    for (statement, table) in [(super::stock::READ, " i "), (super::audit::HOLDS, " t ")] {
         let explain = sqlx::AssertSqlSafe(format!("explain query plan {statement}"));
         let plan: Vec<(i64, i64, i64, String)> =
             with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");

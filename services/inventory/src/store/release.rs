@@ -1,0 +1,170 @@
+//! Ends holds without a sale, and returns their seats: a hold is released by its client, or expires.
+//!
+//! Only a hold that is `placed` can end, and the same transaction returns its seats. So if two transactions end the same hold,
+//! the second one finds another status, and the seats return exactly once.
+//!
+//! Returning seats takes no lock. It adds to the stored number and raises the version, so a critical section that has read the
+//! row before reads again (decision 0005).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, TimeDelta, Utc};
+use service_db::{Tx, with_reader, with_tx, with_writer};
+use sqlx::types::Json;
+use ticketing_types::{EventId, HoldId, Strategy};
+
+use super::{PerEngine, Store};
+
+/// By how much the clocks of two instances may differ.
+const CLOCKS_DIFFER_MAX: TimeDelta = TimeDelta::seconds(5);
+
+/// Releases the hold `$1` at the time `$2` if it is placed, also if its time is over. Returns its lines.
+const RELEASE: PerEngine = PerEngine {
+    postgres: "
+        with released as (
+            update hold set status = 'released', ended_at = $2
+            where hold_id = $1 and status = 'placed'
+            returning hold_id
+        )
+        select i.hold_id, i.event_id, i.quantity
+        from released join hold_item i on i.hold_id = released.hold_id",
+    // SQLite has no `update` inside `with`. It has only one writer, so two statements with the same condition find the same hold.
+    sqlite: "
+        select i.hold_id, i.event_id, i.quantity from hold h join hold_item i on i.hold_id = h.hold_id
+        where h.hold_id = $1 and h.status = 'placed';
+
+        update hold set status = 'released', ended_at = $2
+        where hold_id = $1 and status = 'placed'",
+};
+
+/// Ends the holds in `$1` that are placed and whose time is over at `$2`. Returns their lines.
+///
+/// `$1` is a JSON object whose keys are the ids, because SQLite has no arrays.
+const EXPIRE: PerEngine = PerEngine {
+    postgres: "
+        with expired as (
+            update hold h set status = 'expired', ended_at = $2
+            from jsonb_each_text($1) as due
+            where h.hold_id = due.key and h.status = 'placed' and h.expires_at <= $2
+            returning h.hold_id
+        )
+        select i.hold_id, i.event_id, i.quantity
+        from expired join hold_item i on i.hold_id = expired.hold_id",
+    sqlite: "
+        select i.hold_id, i.event_id, i.quantity from json_each($1) as due
+        cross join hold h on h.hold_id = due.key
+        join hold_item i on i.hold_id = h.hold_id
+        where h.status = 'placed' and h.expires_at <= $2;
+
+        update hold set status = 'expired', ended_at = $2
+        where hold_id in (select key from json_each($1)) and status = 'placed' and expires_at <= $2",
+};
+
+/// Uses up the id `$1` if no hold has it. A delayed request can then not place a hold that was already released.
+const CLOSE: &str = "
+    insert into hold (hold_id, status, strategy, created_at, expires_at, ended_at)
+    values ($1, 'closed', $2, $3, $3, $3)
+    on conflict (hold_id) do nothing";
+
+/// Returns `$2` seats to the event `$1`.
+pub(super) const RETURN: &str =
+    "update event set available = available + $2, version = version + 1 where event_id = $1";
+
+/// A line of a hold that has just ended.
+#[derive(sqlx::FromRow)]
+struct EndedLine {
+    hold_id: HoldId,
+    event_id: EventId,
+    quantity: i64,
+}
+
+impl Store {
+    /// Releases a placed hold, or closes an id that was never used. Returns `false` if the hold has ended before.
+    pub(crate) async fn release(
+        &self,
+        id: &HoldId,
+        strategy: Strategy,
+        now: DateTime<Utc>,
+    ) -> sqlx::Result<bool> {
+        let release = self.db.write(|mut tx| async move {
+            if self.release_if_placed(&mut tx, id, now).await? {
+                return Ok(tx.commit(true));
+            }
+            let closed = with_tx!(tx, c => {
+                let closed = sqlx::query(CLOSE).bind(id).bind(strategy).bind(now).execute(c).await;
+                closed.map(|done| done.rows_affected())
+            })?;
+            if closed == 1 {
+                return Ok(tx.commit(true));
+            }
+            // The id is in use. The hold may have been placed since the first statement: PostgreSQL shows each statement only
+            // what was committed when that statement began.
+            let is_released = self.release_if_placed(&mut tx, id, now).await?;
+            Ok(tx.commit(is_released))
+        });
+        release.await
+    }
+
+    async fn release_if_placed(&self, tx: &mut Tx, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
+        let lines: Vec<EndedLine> =
+            with_tx!(tx, c => sqlx::query_as(RELEASE.of(&self.db)).bind(id).bind(now).fetch_all(c).await)?;
+        return_seats(tx, &lines).await?;
+        Ok(!lines.is_empty())
+    }
+
+    /// Restarts the time of holds that were placed after `now`. Such holds exist if the clock was set back.
+    pub(crate) async fn restart_holds_from_the_future(
+        &self,
+        now: DateTime<Utc>,
+        limit: u32,
+    ) -> sqlx::Result<()> {
+        const FIND: &str = "select hold_id, created_at, expires_at from hold
+            where status = 'placed' and expires_at > $1 and created_at > $1 limit $2";
+        const RESTART: &str =
+            "update hold set created_at = $2, expires_at = $3 where hold_id = $1 and status = 'placed'";
+        let holds: Vec<(HoldId, DateTime<Utc>, DateTime<Utc>)> = with_reader!(self.db, c => {
+            sqlx::query_as(FIND).bind(now + CLOCKS_DIFFER_MAX).bind(i64::from(limit)).fetch_all(c).await
+        })?;
+        for (id, created_at, expires_at) in &holds {
+            let expires_at = now + (*expires_at - created_at);
+            with_writer!(self.db, c => sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop))?;
+        }
+        Ok(())
+    }
+
+    /// Ends at most `limit` holds whose time is over, and returns their stock. Returns how many there were.
+    pub(crate) async fn expire(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<usize> {
+        // In the order of the ids, so that two instances that end the same holds cannot block each other.
+        const DUE: &str =
+            "select hold_id from hold where status = 'placed' and expires_at <= $1 order by hold_id limit $2";
+        let due: Vec<HoldId> = with_reader!(self.db, c => {
+            sqlx::query_scalar(DUE).bind(now).bind(i64::from(limit)).fetch_all(c).await
+        })?;
+        if due.is_empty() {
+            return Ok(0);
+        }
+        let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
+        let expire = self.db.write(|mut tx| async move {
+            let lines: Vec<EndedLine> = with_tx!(tx, c => {
+                sqlx::query_as(EXPIRE.of(&self.db)).bind(Json(due)).bind(now).fetch_all(c).await
+            })?;
+            return_seats(&mut tx, &lines).await?;
+            let expired: BTreeSet<_> = lines.iter().map(|line| &line.hold_id).collect();
+            Ok(tx.commit(expired.len()))
+        });
+        expire.await
+    }
+}
+
+/// Returns the seats of these lines to their events.
+async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
+    // In the order of the event ids, as the critical section writes them. Another order could end in a deadlock.
+    let mut seats = BTreeMap::new();
+    for line in lines {
+        *seats.entry(&line.event_id).or_insert(0) += line.quantity;
+    }
+    for (event_id, quantity) in seats {
+        with_tx!(tx, c => sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop))?;
+    }
+    Ok(())
+}
