@@ -60,8 +60,8 @@ impl Upstream<'_> {
         self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
     }
 
-    /// Takes no lock of the lock cluster, so that a purchase can be undone while the cluster is down. `unique` is correct beside
-    /// `raft` (decision 0024).
+    /// Replaces the charge strategy `raft` with `unique`, which takes no lock, so that a purchase can be undone while the lock
+    /// cluster is down. The two strategies are correct together (decision 0024).
     pub(crate) async fn void(&self, id: &PurchaseId) -> Answer<PaymentView> {
         let mut context = self.context.clone();
         if context.charge_strategy == Some(ChargeStrategy::Raft) {

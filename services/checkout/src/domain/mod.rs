@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`purchase`] | what is known of a purchase |
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
-//! | [`buy`] | the requests: buy, cancel |
+//! | [`buy`] | the request to buy, and its retries |
+//! | `cancel` | the request to cancel |
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
@@ -14,6 +15,7 @@
 
 pub mod begin;
 pub mod buy;
+mod cancel;
 pub mod driver;
 pub mod error;
 pub mod purchase;

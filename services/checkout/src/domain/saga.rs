@@ -135,8 +135,7 @@ impl Saga {
         self
     }
 
-    /// Whether the services can repeat how far the purchase has come. If it is sold, is being undone or refunded, or has ended,
-    /// it must be saved before the next step.
+    /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone, and has not ended.
     pub fn goes_forward(&self) -> bool {
         self.state.goes_forward()
     }

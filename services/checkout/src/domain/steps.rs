@@ -1,4 +1,4 @@
-//! Each step of the saga as a call to inventory or billing, and what its answer means.
+//! Executes a step of the saga as a call to inventory or billing, and turns the answer into an [`Outcome`].
 //!
 //! A step is called once; the driver repeats it. [`CallError`] says whether a call was refused, was not executed, or may have
 //! been executed.
@@ -15,7 +15,7 @@ use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
 use crate::upstream::Upstream;
 
-/// Before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
+/// The fault point before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
 /// Inventory's answer if it has lost its lock before it could write.
@@ -72,13 +72,9 @@ impl Checkout {
             items: purchase.order.items.clone(),
             ttl_ms: Some(self.settings.hold_ttl),
         };
-        let mut stale = 0;
+        let (upstream, mut stale_retries) = (self.upstream(context), 0);
         loop {
-            match self
-                .upstream(context)
-                .place_hold(&purchase.id, &request, self.settings.lock_call_timeout)
-                .await
-            {
+            match upstream.place_hold(&purchase.id, &request, self.settings.lock_call_timeout).await {
                 Ok(hold) => {
                     let timings = &mut purchase.timings;
                     timings.lock_wait_ms += hold.timings.lock_wait_ms;
@@ -88,7 +84,9 @@ impl Checkout {
                     return done(Some(hold.amount));
                 }
                 // A retry acquires the lock again.
-                Err(error) if error.slug() == STALE && stale < STALE_RETRIES_MAX => stale += 1,
+                Err(error) if error.slug() == STALE && stale_retries < STALE_RETRIES_MAX => {
+                    stale_retries += 1
+                }
                 Err(error) => {
                     self.sold_out.learn(&error);
                     return failed(State::PlacingHold, error);
@@ -115,13 +113,15 @@ async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Result<RefundView, 
     upstream.refund(id, &RefundPayment { id: refund_id, amount: None }).await
 }
 
+/// Returns the outcome of a step that has succeeded and made no tickets.
 fn done(amount: Option<Money>) -> Outcome {
     Outcome::Done { amount, tickets: Vec::new() }
 }
 
-/// What a failed call means for a step.
+/// Returns what a failed call means for a step.
 fn failed(state: State, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
+    // Whether a refusal is a decision of the service that the saga must follow.
     let is_final = match (state, error.slug()) {
         (_, STALE) => false,
         (State::PlacingHold | State::Authorizing, _) => true,
@@ -144,6 +144,7 @@ fn failed(state: State, error: CallError) -> Outcome {
             tracing::error!(%error, step = ?state, "a step was refused that cannot be refused");
             Outcome::Unknown
         }
+        // The call was not executed.
         error => Outcome::Busy(rejection(&Problem::from(error))),
     }
 }

@@ -1,4 +1,7 @@
-//! What a buyer gets: the answer at the end of a purchase, and errors. Only this file knows the HTTP statuses.
+//! Writes what a buyer gets: the answer at the end of a purchase, and errors.
+//!
+//! The answer of a purchase is made once ([`answer_of`]) and saved with it. The first request and each retry then send the saved
+//! bytes ([`stored`]). Errors are not saved.
 
 use std::time::Duration;
 
@@ -15,8 +18,8 @@ use crate::domain::saga::Rejection;
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The status and the body for a purchase that has ended; `None` for a cancelled one, whose buyer got an answer when it was
-/// completed.
+/// Returns the status and the body for a purchase that is sold or rejected. A pending one has no answer yet, and a cancelled one
+/// got its answer when it was completed.
 pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
     match purchase.saga.status() {
         PurchaseStatus::Completed => {
@@ -33,6 +36,7 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
     }
 }
 
+/// Returns the buyer's error for a refusal of inventory or billing.
 pub(super) fn problem_of(why: &Rejection) -> Problem {
     let (status, slug) = match why.slug.as_str() {
         "payment-declined" => (StatusCode::PAYMENT_REQUIRED, "payment-declined"),

@@ -1,6 +1,6 @@
-//! The handlers.
-
-use std::time::Duration;
+//! The routes of purchases: buy, list, show and cancel, and the records for the audit.
+//!
+//! `order.rs` reads the body of a new purchase, and `answer.rs` writes its answer.
 
 use axum::Json;
 use axum::extract::State;
@@ -126,9 +126,9 @@ pub(super) async fn cancel(
     })
 }
 
-/// 202, with the address of the purchase.
+/// Answers 202, with the address of the purchase.
 fn in_progress(view: PurchaseView) -> Response {
-    let seconds = HeaderValue::from(Duration::as_secs(&RETRY_AFTER));
+    let seconds = HeaderValue::from(RETRY_AFTER.as_secs());
     let headers = [(header::LOCATION, answer::location(&view.id)), (header::RETRY_AFTER, seconds)];
     (StatusCode::ACCEPTED, headers, Json(view)).into_response()
 }

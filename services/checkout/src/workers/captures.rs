@@ -17,39 +17,43 @@ use crate::domain::saga::Outcome;
 pub const QUEUE_MAX: usize = 1000;
 
 /// Purchases in one call.
-const GROUP_MAX: usize = 100;
+const BATCH_MAX: usize = 100;
 
 /// How long a call waits for more purchases.
-const PAUSE: Duration = Duration::from_millis(20);
+const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
 /// Works until the shutdown, and then captures what is left.
 pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
-    let mut group = Vec::new();
+    let mut batch = Vec::new();
     loop {
         let received = tokio::select! {
-            count = sold.recv_many(&mut group, GROUP_MAX) => count,
+            count = sold.recv_many(&mut batch, BATCH_MAX) => count,
+            // A closed queue accepts no more purchases, and still returns those that it has.
             () = checkout.shutdown.cancelled(), if !sold.is_closed() => {
                 sold.close();
                 continue;
             }
         };
+        // The queue is closed and empty.
         if received == 0 {
             return;
         }
-        tokio::time::sleep(PAUSE).await;
-        while group.len() < GROUP_MAX
+        tokio::time::sleep(BATCHING_DELAY).await;
+        while batch.len() < BATCH_MAX
             && let Ok(purchase) = sold.try_recv()
         {
-            group.push(purchase);
+            batch.push(purchase);
         }
+        // One call has one `Payment-Key` header.
         for &payment_key in PaymentKey::ALL {
-            let these = group.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
+            let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
             checkout.capture(payment_key, these).await;
         }
     }
 }
 
 impl Checkout {
+    /// Captures the money of these purchases with one call, and saves those that are completed by it.
     async fn capture(&self, payment_key: PaymentKey, mut purchases: Vec<Purchase>) {
         if purchases.is_empty() {
             return;
@@ -73,7 +77,7 @@ impl Checkout {
                     false
                 });
             if !is_saved {
-                // Does nothing if another driver has claimed the purchase.
+                // Leaves the purchase to the recovery worker, unless another driver has claimed it.
                 self.store.give_up(purchase).await;
             }
         }))
