@@ -5,7 +5,7 @@
 //! 1. **Two requests at the same time.** Both read, find no payment, and charge. The lock of the payment stops that
 //!    (`domain/begin.rs`). `Charge-Strategy: none` shows what happens without it.
 //! 2. **A lost reply.** The request is sent again. The card gateway recognises the retry only if both have the same key
-//!    (`domain/payments.rs`). `Payment-Key: fresh` shows what happens if they do not.
+//!    (`domain/calls.rs`). `Payment-Key: fresh` shows what happens if they do not.
 //!
 //! If the gateway does not answer, the outcome is unknown. Billing calls it again a few times, then answers 503
 //! `payment-unknown`. A retry with the same id, or the settling worker, repeats the call. An unknown outcome is never a decline.

@@ -5,11 +5,10 @@
 
 use std::time::{Duration, Instant};
 
-use chrono::Utc;
+use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service_kit::Attempts;
-use service_kit::CallError;
+use service_kit::{Attempts, CallError};
 use ticketing_types::{CallContext, PaymentId};
 
 use super::Payments;
@@ -20,7 +19,7 @@ pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
 const CALLS_MAX: u32 = 4;
 /// How long a payment is left to the request that calls the gateway: longer than all short tries together.
-pub(super) const CLAIM: Duration = Duration::from_secs(6);
+const CLAIM: Duration = Duration::from_secs(6);
 /// Longer than any claim. A claim that ends later than this was made before the clock was set back.
 pub(super) const CLAIM_MAX: Duration = Duration::from_secs(SLOW_TIMEOUT.as_secs() + CLAIM.as_secs());
 
@@ -61,4 +60,9 @@ impl Payments {
             tracing::debug!(path, %error, "calls the card gateway again");
         }
     }
+}
+
+/// Returns the end of a claim that begins now.
+pub(super) fn claim_end() -> DateTime<Utc> {
+    Utc::now() + CLAIM
 }

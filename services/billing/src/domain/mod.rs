@@ -4,12 +4,16 @@
 //! |---|---|
 //! | [`payment`] | the statuses of a payment, and what each request does to them |
 //! | [`begin`] | the critical section: one payment per id |
-//! | [`payments`] | executes a request: writes the payment, calls the card gateway, records the answer |
-//! | [`gateway`] | calls the card gateway until it answers |
+//! | [`payments`] | executes a request for one payment: writes its row before the card gateway is called |
+//! | [`calls`] | the three calls to the card gateway, their keys, and what each answer means |
+//! | [`captures`] | captures many payments with one call |
+//! | [`gateway`] | repeats a call until the card gateway answers |
 //! | [`refund`] | refunds |
 //! | [`error`] | why a request failed |
 
 mod begin;
+mod calls;
+mod captures;
 pub(crate) mod error;
 pub(crate) mod gateway;
 pub(crate) mod payment;

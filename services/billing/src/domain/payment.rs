@@ -117,8 +117,10 @@ pub(crate) enum Operation {
 pub(crate) enum Next {
     /// Nothing: this is the answer.
     Answer(Payment),
-    /// Writes this status to the row, or to a new row, and calls the card gateway.
-    Write(Option<Payment>, Status),
+    /// Writes the first row of the payment, and calls the card gateway.
+    Create,
+    /// Writes this status to the row, and calls the card gateway.
+    Write(Payment, Status),
 }
 
 impl Operation {
@@ -132,8 +134,7 @@ impl Operation {
         };
         let Some(row) = row else {
             return match self {
-                Authorize(_) => Ok(Next::Write(None, Authorizing)),
-                Void => Ok(Next::Write(None, Voiding)),
+                Authorize(_) | Void => Ok(Next::Create),
                 Capture | Settle { .. } => Err(PaymentError::NotFound),
             };
         };
@@ -155,7 +156,7 @@ impl Operation {
             (Capture, Authorized | Capturing) => Capturing,
             // A void may overtake an authorization that another request has claimed: the gateway closes the payment's id, so
             // their order does not matter.
-            (Void, Authorizing | Authorized) => return Ok(Next::Write(Some(row.clone()), Voiding)),
+            (Void, Authorizing | Authorized) => return Ok(Next::Write(row.clone(), Voiding)),
             // The outcome of a capture must be known before the payment can be voided.
             (Void, Voiding | Capturing) | (Settle { .. }, Authorizing | Capturing | Voiding) => row.status,
             (Void, Captured) => return Err(PaymentError::Captured),
@@ -166,7 +167,7 @@ impl Operation {
         if row.claimed_until.is_some_and(|until| now < until && until <= now + CLAIM_MAX) {
             return Err(PaymentError::InProgress);
         }
-        Ok(Next::Write(Some(row.clone()), status))
+        Ok(Next::Write(row.clone(), status))
     }
 }
 
@@ -214,7 +215,7 @@ pub(crate) mod tests {
     fn word(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
         match operation.next(rows, now) {
             Ok(Next::Answer(_)) => "answer",
-            Ok(Next::Write(None, _)) => "begin",
+            Ok(Next::Create) => "begin",
             Ok(Next::Write(_, Status::Authorizing)) => "authorize",
             Ok(Next::Write(_, Status::Capturing)) => "capture",
             Ok(Next::Write(_, _)) => "void",

@@ -1,4 +1,4 @@
-//! Turns a [`PaymentError`] into a response. Only this file knows the HTTP statuses.
+//! Turns a [`PaymentError`] into a response. The handlers choose the status of a success.
 
 use std::time::Duration;
 

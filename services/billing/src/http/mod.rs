@@ -1,4 +1,7 @@
 //! Billing's routes: parses requests and answers them.
+//!
+//! Authorize, capture and void differ only in their [`Operation`], and share [`AppState::run`]. `error.rs` turns errors into
+//! responses.
 
 #[cfg(test)]
 mod documented;
@@ -20,6 +23,7 @@ use utoipa_axum::routes;
 
 use crate::domain::error::PaymentError;
 use crate::domain::payment::{Operation, leading};
+use crate::domain::payments::Executed;
 use crate::domain::{Payments, Terms};
 
 /// Payments in one request.
@@ -34,6 +38,7 @@ pub(crate) struct AppState {
 }
 
 impl AppState {
+    /// Executes an operation under the strategies that the request names, and writes the answer.
     async fn run(
         self,
         context: CallContext,
@@ -47,9 +52,11 @@ impl AppState {
         let payment_key = context.payment_key_or(strategy);
         let charge_strategy = self.payments.guards.charge_strategy(context.charge_strategy_or(strategy));
         let terms = Terms { context, charge_strategy, payment_key };
-        let created = matches!(operation, Operation::Authorize(_));
-        let (payment, is_new) = self.payments.run(terms, id, operation).await?;
-        let status = if created && is_new { StatusCode::CREATED } else { StatusCode::OK };
+        let is_authorize = matches!(operation, Operation::Authorize(_));
+        let (status, payment) = match self.payments.run(terms, id, operation).await? {
+            Executed::Now(payment) if is_authorize => (StatusCode::CREATED, payment),
+            Executed::Now(payment) | Executed::Before(payment) => (StatusCode::OK, payment),
+        };
         Ok((status, [(CHARGE_STRATEGY, charge_strategy.name())], Json(payment.view())).into_response())
     }
 }
@@ -149,7 +156,8 @@ async fn capture_many(
     ApiJson(PaymentIds { payment_ids }): ApiJson<PaymentIds>,
 ) -> Result<Json<PaymentIds>, Problem> {
     check_count(&payment_ids)?;
-    let payment_ids = state.payments.capture_many(context, state.default_strategy, payment_ids).await?;
+    let payment_key = context.payment_key_or(context.strategy_or(state.default_strategy));
+    let payment_ids = state.payments.capture_many(context, payment_key, payment_ids).await?;
     Ok(Json(PaymentIds { payment_ids }))
 }
 

@@ -37,11 +37,11 @@ impl Store {
         Ok(fence::claim(&self.db, id, rule, attempt_id, row).await?.then_some(payment))
     }
 
-    /// Claims the captures of those payments that are authorized. Without payments that have several rows.
+    /// Claims the captures of those payments that are authorized. Leaves out payments that have several rows.
     pub(crate) async fn claim_captures(
         &self,
         payment_ids: &[PaymentId],
-        claimed_until: Option<DateTime<Utc>>,
+        claimed_until: DateTime<Utc>,
     ) -> sqlx::Result<Vec<Payment>> {
         with_writer!(self.db, c => {
             let mut sql = QueryBuilder::new("update payment set status = 'capturing', claimed_until = ");

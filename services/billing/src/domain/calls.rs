@@ -1,0 +1,132 @@
+//! Makes the call to the card gateway that a payment's status names, and records the answer in its row.
+//!
+//! The gateway tells a retry from a second charge by the idempotency key alone. A *stable* key is derived from the payment's id, so
+//! a retry gets the first answer. A *fresh* key is new for each try, so a retry charges again: a common bug of retry loops.
+//!
+//! An error that is not listed here leaves the outcome unknown. The row then keeps its status, so the call is repeated later.
+
+use std::slice;
+
+use serde::Serialize;
+use service_kit::CallError;
+use ticketing_types::billing::AuthorizePayment;
+use ticketing_types::gateway::{Authorize, Capture, LedgerEntry, Void};
+use ticketing_types::{PaymentId, PaymentKey};
+use uuid::Uuid;
+
+use super::error::PaymentError;
+use super::payment::{Payment, Status};
+use super::payments::{Executed, Request};
+use super::{AFTER_AUTHORIZE, AFTER_CAPTURE};
+
+impl Request {
+    /// Makes the call for a row that this request has claimed.
+    pub(super) async fn call_gateway(&self, row: Payment) -> Result<Executed, PaymentError> {
+        let recorded = match (row.status, row.request()) {
+            (Status::Authorizing, Some(request)) => self.send_authorize(row, request).await?,
+            (Status::Capturing, Some(_)) => self.send_capture(row).await?,
+            (Status::Voiding, _) => self.send_void(row).await?,
+            // No other status names a call.
+            _ => return Ok(Executed::Before(row)),
+        };
+        Ok(Executed::Now(recorded))
+    }
+
+    async fn send_authorize(&self, row: Payment, request: AuthorizePayment) -> Result<Payment, PaymentError> {
+        let AuthorizePayment { card, amount, .. } = request;
+        let body = || Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount };
+        let answer = self.post("/v1/authorizations", body).await;
+        let injected = self.fault_point(AFTER_AUTHORIZE).await;
+        let recorded = match answer.as_ref().map_err(CallError::slug) {
+            Ok(entry) => {
+                let authorization_id = Some(entry.id.clone());
+                self.record(Payment { authorization_id, ..row }, Status::Authorized).await
+            }
+            Err("card-declined") => self.record_failure(row, Status::Declined, PaymentError::Declined).await,
+            // Another row of this payment was authorized with another body, so this one never will be.
+            Err("key-reused") => self.record_failure(row, Status::Declined, PaymentError::Mismatch).await,
+            Err("reference-closed") => self.record_failure(row, Status::Voided, PaymentError::Voided).await,
+            Err(_) => self.record_failure(row, Status::Authorizing, PaymentError::Unknown).await,
+        };
+        // An injected error replaces only the answer: the record stays.
+        injected?;
+        recorded
+    }
+
+    async fn send_capture(&self, row: Payment) -> Result<Payment, PaymentError> {
+        let answer = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
+        let injected = self.fault_point(AFTER_CAPTURE).await;
+        let recorded = match answer.as_ref().map_err(CallError::slug) {
+            Ok(entry) => {
+                let captured_minor = entry.amount.amount_minor();
+                self.record(Payment { captured_minor, ..row }, Status::Captured).await
+            }
+            Err("authorization-voided" | "authorization-not-found") => {
+                self.record_failure(row, Status::Voided, PaymentError::Voided).await
+            }
+            Err(_) => self.record_failure(row, Status::Capturing, PaymentError::Unknown).await,
+        };
+        injected?;
+        recorded
+    }
+
+    async fn send_void(&self, row: Payment) -> Result<Payment, PaymentError> {
+        let body = || Void { key: self.key("void"), reference: self.id.clone(), authorization_id: None };
+        let answer = self.post("/v1/voids", body).await;
+        match answer.as_ref().map_err(CallError::slug) {
+            Ok(_) => self.record(row, Status::Voided).await,
+            Err("already-captured") => {
+                // A race has left several rows, and another request has captured the money. That request may have
+                // crashed before it could record the capture, so the settling worker has to repeat it.
+                let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
+                // The answer is the same if the row has changed meanwhile.
+                self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
+                Err(PaymentError::Captured)
+            }
+            Err(_) => self.record_failure(row, Status::Voiding, PaymentError::Unknown).await,
+        }
+    }
+
+    /// Writes the status, and ends the claim.
+    async fn record(&self, row: Payment, status: Status) -> Result<Payment, PaymentError> {
+        self.update_row(Payment { status, claimed_until: None, ..row }).await
+    }
+
+    /// Writes the status, ends the claim, and fails with `error`.
+    async fn record_failure(
+        &self,
+        row: Payment,
+        status: Status,
+        error: PaymentError,
+    ) -> Result<Payment, PaymentError> {
+        self.record(row, status).await?;
+        Err(error)
+    }
+
+    /// Posts with retries. `body` runs for each try, so each try can have a fresh key.
+    async fn post<B: Serialize>(&self, path: &str, body: impl Fn() -> B) -> Result<LedgerEntry, CallError> {
+        self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), body).await
+    }
+
+    fn key(&self, step: &str) -> String {
+        gateway_key(&self.id, step, self.terms.payment_key)
+    }
+}
+
+/// Returns the request that captures the money of a row; `None` if the row has no authorization.
+pub(super) fn capture_body(row: &Payment, payment_key: PaymentKey) -> Option<Capture> {
+    Some(Capture {
+        key: gateway_key(&row.payment_id, "capture", payment_key),
+        reference: row.payment_id.clone(),
+        authorization_id: row.authorization_id.clone()?,
+        amount: row.request()?.amount,
+    })
+}
+
+/// Returns the idempotency key of a call to the gateway.
+fn gateway_key(payment_id: &PaymentId, step: &str, payment_key: PaymentKey) -> String {
+    match payment_key {
+        PaymentKey::Stable => format!("{payment_id}:{step}"),
+        PaymentKey::Fresh => format!("{payment_id}:{step}:{}", Uuid::now_v7()),
+    }
+}
