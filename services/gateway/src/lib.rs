@@ -21,6 +21,9 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
+use crate::domain::ledger::Ledger;
+use crate::store::Store;
+
 /// Starts a gateway: migrates its ledger and listens. It stops when `shutdown` is cancelled.
 ///
 /// # Errors
@@ -34,7 +37,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let faults = Faults::new(service.enable_faults, &http::FAULT_POINTS);
-    let state = http::AppState { ledger: store::Ledger::new(db.clone()), faults: faults.clone(), late };
+    let ledger = Ledger { store: Store::new(db.clone()) };
+    let state = http::AppState { ledger, faults: faults.clone(), late };
     let router = HttpService::new("gateway", &service.instance)
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })

@@ -1,4 +1,4 @@
-//! Decides on a call: a new ledger line, or a refusal.
+//! Decides on a call: a new ledger line, or a refusal. Pure: no clock, no database, no network.
 //!
 //! A processor does not know purchases, only keys. A call with a known key is a retry and gets the same line. A call with a
 //! new key moves money again, even if everything else is the same. So two captures of one authorization with two keys charge
@@ -11,7 +11,7 @@ use ticketing_types::{Currency, Money, PaymentId};
 use super::card::{self, Manner, OnAuthorize};
 use super::history::{History, Line};
 
-/// A call of a merchant.
+/// A call of a merchant. Its *key* is the idempotency key, and its *reference* is the merchant's id of the payment.
 #[derive(Debug, Clone)]
 pub(crate) enum Call {
     Authorize(Authorize),
@@ -106,9 +106,9 @@ pub(crate) enum Decision {
     Append(NewLine),
 }
 
-/// Decides on a call. `known` is the line with the same key, of any reference.
-pub(crate) fn decide(call: &Call, known: Option<&Line>, history: &History) -> Result<Decision, Refusal> {
-    if let Some(line) = known {
+/// Decides on a call. `with_key` is the line that has the call's key, of any reference.
+pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) -> Result<Decision, Refusal> {
+    if let Some(line) = with_key {
         return if call.wrote(line) { Ok(Decision::Replay(line.clone())) } else { Err(Refusal::KeyReused) };
     }
     match call {
@@ -225,7 +225,7 @@ mod tests {
         Call::Refund(Refund { key: key.into(), reference: reference(), amount: eur(amount_minor) })
     }
 
-    /// Does what the store does: finds the key, and appends the line.
+    /// Does what the ledger does: finds the key, and appends the line.
     fn play(history: &mut History, call: &Call) -> Result<Decision, Refusal> {
         let known = history.lines.iter().find(|line| line.key == call.key()).cloned();
         let decision = decide(call, known.as_ref(), history)?;

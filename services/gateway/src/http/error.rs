@@ -1,12 +1,12 @@
-//! Turns refusals into responses. Only this file knows the HTTP statuses.
+//! Turns refusals and errors into responses. The handlers choose the status of a success.
 
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use service_kit::Problem;
 
+use crate::domain::ledger::LedgerError;
 use crate::domain::rules::Refusal;
-use crate::store::LedgerError;
 
 /// When a client should retry.
 const RETRY_AFTER: Duration = Duration::from_secs(1);

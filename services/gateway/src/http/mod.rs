@@ -1,4 +1,7 @@
-//! The routes of the card processor: four calls that move money, and two that read the ledger.
+//! The routes of the card processor: five that move money, and two that read the ledger.
+//!
+//! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns refusals into
+//! responses.
 
 #[cfg(test)]
 mod documented;
@@ -21,8 +24,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::card::Manner;
+use crate::domain::ledger::Ledger;
 use crate::domain::rules::Call;
-use crate::store::Ledger;
 
 pub(crate) const FAULT_POINTS: [&str; 2] = [BEFORE_CHARGE, AFTER_CHARGE];
 const BEFORE_CHARGE: &str = "gateway.before-charge";
@@ -80,7 +83,7 @@ async fn authorize(
     context: CallContext,
     ApiJson(call): ApiJson<Authorize>,
 ) -> Result<Response, Problem> {
-    make(&state, &context, Call::Authorize(call)).await
+    execute(&state, &context, Call::Authorize(call)).await
 }
 
 /// Charge reserved money. A new key charges it again.
@@ -100,7 +103,7 @@ async fn capture(
     context: CallContext,
     ApiJson(call): ApiJson<Capture>,
 ) -> Result<Response, Problem> {
-    make(&state, &context, Call::Capture(call)).await
+    execute(&state, &context, Call::Capture(call)).await
 }
 
 /// Charge reserved money of many authorizations. The answer leaves out what was not charged: a single call says why.
@@ -145,7 +148,7 @@ async fn void(
     context: CallContext,
     ApiJson(call): ApiJson<Void>,
 ) -> Result<Response, Problem> {
-    make(&state, &context, Call::Void(call)).await
+    execute(&state, &context, Call::Void(call)).await
 }
 
 /// Refund charged money.
@@ -163,14 +166,15 @@ async fn refund(
     context: CallContext,
     ApiJson(call): ApiJson<Refund>,
 ) -> Result<Response, Problem> {
-    make(&state, &context, Call::Refund(call)).await
+    execute(&state, &context, Call::Refund(call)).await
 }
 
-async fn make(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
+/// Executes a call, and answers as its test card demands: at once, late or never.
+async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
     check_key(call.key())?;
     let reference = call.reference().as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
-    let written = state.ledger.make(&call).await?;
+    let written = state.ledger.execute(&call).await?;
     // The money has moved. If the answer is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
     match written.manner {
@@ -212,7 +216,7 @@ async fn lookup(
     if lookup.references.len() > REFERENCES_MAX {
         return Err(Problem::invalid("/references", "up to 1000 references can be looked up at once"));
     }
-    state.ledger.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
+    state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
 }
 
 /// Return all ledger lines of a reference, oldest first.
@@ -225,6 +229,6 @@ async fn lines(
     State(state): State<AppState>,
     ApiPath(reference): ApiPath<PaymentId>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
-    let lines = state.ledger.lines(&reference).await.map_err(|error| service_db::problem(&error))?;
+    let lines = state.ledger.store.lines(&reference).await.map_err(|error| service_db::problem(&error))?;
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }

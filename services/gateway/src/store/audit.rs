@@ -4,20 +4,13 @@ use service_db::{Checked, with_reader};
 use sqlx::QueryBuilder;
 use ticketing_types::{PaymentId, gateway};
 
-use super::{Ledger, LineRow};
-use crate::domain::history::{History, Line};
+use super::{Numbered, Store};
+use crate::domain::history::History;
 
 const ENTRIES: &str = "
     select reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at from entry";
 
-#[derive(sqlx::FromRow)]
-struct Numbered {
-    number: i64,
-    #[sqlx(flatten, try_from = "LineRow")]
-    line: Line,
-}
-
-impl Ledger {
+impl Store {
     /// Returns the sums and the entries of these references, without those that are unknown.
     pub(crate) async fn lookup(&self, references: &[PaymentId]) -> sqlx::Result<gateway::Ledger> {
         let rows: Vec<Checked<Numbered>> = with_reader!(self.db, c => {
