@@ -13,7 +13,7 @@
 //! | `/v1/topology` | all instances and their health |
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
-//! | `/v1/scene` | two purchases that the presenter runs step by step (`domain/scene/`) |
+//! | `/v1/scene` | two purchases that the presenter runs step by step (`stage/domain/scene/`) |
 //! | `/v1/room` | the sale for the phones, and the seats that were sold more than once |
 //! | `/v1/stage` | clears the page |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
@@ -26,6 +26,7 @@ mod config;
 mod domain;
 mod http;
 mod records;
+mod stage;
 mod state;
 mod upstream;
 mod workers;
@@ -39,8 +40,8 @@ use anyhow::Context as _;
 use service_kit::{HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
+use crate::stage::workers::rounds::Rounds;
 use crate::state::AppState;
-use crate::workers::rounds::Rounds;
 
 /// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
 ///
@@ -70,9 +71,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
         })
         .router(http::router(state.clone(), token));
-    let feed = tokio::spawn(workers::feed::run(state.clone()));
-    let scenes = tokio::spawn(workers::scenes::run(state.clone()));
-    let page_faults = tokio::spawn(workers::page_faults::run(state.clone()));
+    let feed = tokio::spawn(stage::feed::run(state.clone()));
+    let scenes = tokio::spawn(stage::workers::scenes::run(state.clone()));
+    let page_faults = tokio::spawn(stage::workers::page_faults::run(state.clone()));
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
     Ok(service_kit::serve(listener, router, config.hosts, shutdown)
         .also(prober)

@@ -12,16 +12,16 @@ use tokio::sync::{Semaphore, broadcast, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::domain::lab::LabView;
 use crate::domain::link::Link;
-use crate::domain::pages::Pages;
-use crate::domain::sales::Sales;
 use crate::domain::topology::Topology;
+use crate::stage::domain::lab::LabView;
+use crate::stage::domain::pages::Pages;
+use crate::stage::domain::sales::Sales;
+use crate::stage::workers::page_faults::PageFaults;
+use crate::stage::workers::room::Room;
+use crate::stage::workers::rounds::Rounds;
+use crate::stage::workers::scenes::Scenes;
 use crate::upstream::{Instance, Upstream};
-use crate::workers::page_faults::PageFaults;
-use crate::workers::room::Room;
-use crate::workers::rounds::Rounds;
-use crate::workers::scenes::Scenes;
 
 /// Streams at the same time; a page has one.
 const STREAMS_MAX: usize = 256;

@@ -15,7 +15,7 @@ use service_kit::{ApiPath, ApiQuery, Outgoing, Problem};
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
-use crate::domain::pages::{ForPage, Owner};
+use crate::stage::domain::pages::{ForPage, Owner};
 use crate::state::AppState;
 use crate::upstream;
 

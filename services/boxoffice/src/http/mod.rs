@@ -5,7 +5,6 @@ mod breakpoints;
 mod docs;
 mod events;
 mod faults;
-mod lab;
 mod locks;
 mod log;
 mod openapi;
@@ -13,10 +12,6 @@ mod page;
 mod pass;
 mod presenter;
 mod purchases;
-mod rounds;
-mod scene;
-mod stage;
-mod stream;
 
 use std::time::Duration;
 
@@ -30,6 +25,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::topology::Topology;
+use crate::stage::http::{lab, rounds, scene, stage, stream};
 use crate::state::AppState;
 
 /// How long a request waits for the next check of the instances.

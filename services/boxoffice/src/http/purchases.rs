@@ -12,7 +12,7 @@ use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLA
 use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
 use super::pass::pass;
-use crate::domain::room;
+use crate::stage::domain::room;
 use crate::state::AppState;
 use crate::upstream;
 

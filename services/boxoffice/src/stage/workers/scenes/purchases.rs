@@ -15,9 +15,9 @@ use ticketing_types::stepping::{GuardedRow, Report, TIME_MAX};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::domain::audit::{Statements, judge};
-use crate::domain::scene::{Challenge, Scene};
 use crate::domain::topology::Health;
 use crate::records;
+use crate::stage::domain::scene::{Challenge, Scene};
 use crate::state::AppState;
 
 /// How long an instance may take. All calls of one look together must take less than the lease of the orders.

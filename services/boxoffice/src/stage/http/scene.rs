@@ -8,15 +8,15 @@ use serde::Deserialize;
 use service_kit::{ApiJson, ApiQuery, Problem, Remote};
 use utoipa::ToSchema;
 
-use crate::domain::pages::ForPage;
-use crate::domain::scene::{Action, Setup, Vote};
+use crate::stage::domain::pages::ForPage;
+use crate::stage::domain::scene::{Action, Setup, Vote};
+use crate::stage::workers::scenes::SceneView;
 use crate::state::AppState;
-use crate::workers::scenes::SceneView;
 
 /// The body of `POST /v1/scene/actions`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Act {
+pub(crate) struct Act {
     action: Action,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct Act {
     get, path = "/v1/scene", tag = "scene", operation_id = "show_scene",
     responses((status = 200, body = SceneView, description = "The scene, if there is one"))
 )]
-pub(super) async fn show(State(state): State<AppState>) -> Json<SceneView> {
+pub(crate) async fn show(State(state): State<AppState>) -> Json<SceneView> {
     Json(state.scenes.view())
 }
 
@@ -40,7 +40,7 @@ pub(super) async fn show(State(state): State<AppState>) -> Json<SceneView> {
         (status = 403, description = "`faults-disabled`"),
     )
 )]
-pub(super) async fn start(
+pub(crate) async fn start(
     State(state): State<AppState>,
     ApiQuery(page): ApiQuery<ForPage>,
     ApiJson(setup): ApiJson<Setup>,
@@ -58,7 +58,7 @@ pub(super) async fn start(
         (status = 409, description = "`action-refused`"),
     )
 )]
-pub(super) async fn act(
+pub(crate) async fn act(
     State(state): State<AppState>,
     ApiJson(Act { action }): ApiJson<Act>,
 ) -> Result<Json<SceneView>, Problem> {
@@ -75,7 +75,7 @@ pub(super) async fn act(
         (status = 409, description = "`vote-closed`, `action-refused`"),
     )
 )]
-pub(super) async fn vote(
+pub(crate) async fn vote(
     State(state): State<AppState>,
     remote: Option<Extension<Remote>>,
     ApiJson(vote): ApiJson<Vote>,

@@ -12,7 +12,7 @@ use chrono::Utc;
 use service_kit::{Problem, Tasks};
 use tokio_util::sync::CancellationToken;
 
-use crate::domain::round::{RoundStatus, RoundView, StartRound};
+use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
 
 /// How many rounds are kept.
 const KEPT_MAX: usize = 50;

@@ -20,8 +20,8 @@ use tokio::sync::{Mutex, watch};
 use utoipa::ToSchema;
 
 use self::purchases::Purchases;
-use crate::domain::pages::Owner;
-use crate::domain::scene::{Action, Scene, Setup, Vote, refused};
+use crate::stage::domain::pages::Owner;
+use crate::stage::domain::scene::{Action, Scene, Setup, Vote, refused};
 use crate::state::AppState;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use service_kit::ApiJson;
 
-use crate::domain::lab::LabView;
+use crate::stage::domain::lab::LabView;
 use crate::state::AppState;
 
 /// Show a lab on all open pages, until the next lab or round.
@@ -15,7 +15,7 @@ use crate::state::AppState;
     })),
     responses((status = 204, description = "The pages show it"), (status = 400, description = "`invalid-request`"))
 )]
-pub(super) async fn show(State(state): State<AppState>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
+pub(crate) async fn show(State(state): State<AppState>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
     state.lab.send_replace(Some(lab));
     StatusCode::NO_CONTENT
 }

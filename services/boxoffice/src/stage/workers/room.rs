@@ -14,7 +14,7 @@ use ticketing_types::{EventId, PurchaseId, Strategy};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::domain::room::{self, PREFIX, RoomView, Tally};
+use crate::stage::domain::room::{self, PREFIX, RoomView, Tally};
 use crate::state::AppState;
 
 const FRESH_FOR: Duration = Duration::from_millis(500);

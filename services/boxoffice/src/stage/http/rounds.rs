@@ -6,7 +6,7 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use service_kit::{ApiJson, ApiPath, Problem};
 
-use crate::domain::round::{RoundList, RoundView, StartRound};
+use crate::stage::domain::round::{RoundList, RoundView, StartRound};
 use crate::state::AppState;
 
 /// Run one round in the background: a burst of buyers, a retry storm, an audit, a verdict.
@@ -19,7 +19,7 @@ use crate::state::AppState;
         (status = 409, description = "`round-running`: one round at a time"),
     )
 )]
-pub(super) async fn start(
+pub(crate) async fn start(
     State(state): State<AppState>,
     ApiJson(request): ApiJson<StartRound>,
 ) -> Result<impl IntoResponse, Problem> {
@@ -34,7 +34,7 @@ pub(super) async fn start(
     get, path = "/v1/rounds", tag = "rounds", operation_id = "list_rounds",
     responses((status = 200, body = RoundList, description = "Up to 50 rounds"))
 )]
-pub(super) async fn list(State(state): State<AppState>) -> Json<RoundList> {
+pub(crate) async fn list(State(state): State<AppState>) -> Json<RoundList> {
     Json(RoundList { rounds: state.rounds.list() })
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<RoundList> {
     params(("id" = String, Path, description = "From the answer to `POST /v1/rounds`")),
     responses((status = 200, body = RoundView, description = "The round"), (status = 404, description = "`not-found`"))
 )]
-pub(super) async fn show(
+pub(crate) async fn show(
     State(state): State<AppState>,
     ApiPath(id): ApiPath<String>,
 ) -> Result<Json<RoundView>, Problem> {

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use service_kit::{NoResponse, Outgoing, repeat};
 use tokio::sync::Mutex;
 
-use crate::domain::pages::Owner;
+use crate::stage::domain::pages::Owner;
 use crate::state::AppState;
 
 const EVERY: Duration = Duration::from_millis(500);

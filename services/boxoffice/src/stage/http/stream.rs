@@ -12,7 +12,7 @@
 //! | `round` | the newest round with its progress |
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
-//! Messages are written four times per second, if something has changed, and once for all pages (`workers/feed.rs`). Only the
+//! Messages are written four times per second, if something has changed, and once for all pages (`stage/feed.rs`). Only the
 //! stock is read for each stream.
 
 use std::convert::Infallible;
@@ -31,8 +31,8 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use utoipa::IntoParams;
 
 use crate::domain::wait::Wait;
+use crate::stage::feed::{self, EVERY, Sent};
 use crate::state::AppState;
-use crate::workers::feed::{self, EVERY, Sent};
 
 /// How long inventory may take to return the stock.
 const STOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ const STOCK_LEN_MAX: usize = 64 * 1024;
 /// What to watch.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Watch {
+pub(crate) struct Watch {
     /// The event whose stock is sent; without it, no stock is sent.
     #[param(example = "example-gala")]
     event_id: Option<EventId>,
@@ -60,7 +60,7 @@ pub(super) struct Watch {
         (status = 200, content_type = "text/event-stream", description = "The present state, then its changes"),
     )
 )]
-pub(super) async fn stream(
+pub(crate) async fn stream(
     State(state): State<AppState>,
     ApiQuery(Watch { event_id, end_after, page }): ApiQuery<Watch>,
 ) -> Result<impl IntoResponse, Problem> {

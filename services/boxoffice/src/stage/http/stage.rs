@@ -6,9 +6,9 @@ use axum::http::StatusCode;
 use chrono::Utc;
 use service_kit::Problem;
 
-use crate::domain::room::RoomView;
+use crate::stage::domain::room::RoomView;
+use crate::stage::workers::page_faults;
 use crate::state::AppState;
-use crate::workers::page_faults;
 
 /// Clear the stage: forget the finished rounds, the last sales, the room, the lab and the scene, and disarm the faults of pages.
 ///
@@ -17,7 +17,7 @@ use crate::workers::page_faults;
     delete, path = "/v1/stage", tag = "page", operation_id = "clear_stage",
     responses((status = 204, description = "The pages are empty"))
 )]
-pub(super) async fn clear(State(state): State<AppState>) -> StatusCode {
+pub(crate) async fn clear(State(state): State<AppState>) -> StatusCode {
     state.scenes.end(&state).await;
     page_faults::disarm(&state, |_| true).await;
     state.rounds.clear();
@@ -32,6 +32,6 @@ pub(super) async fn clear(State(state): State<AppState>) -> StatusCode {
     get, path = "/v1/room", tag = "page", operation_id = "show_room",
     responses((status = 200, body = RoomView, description = "A reading that ended at most half a second ago"))
 )]
-pub(super) async fn room(State(state): State<AppState>) -> Result<Json<RoomView>, Problem> {
+pub(crate) async fn room(State(state): State<AppState>) -> Result<Json<RoomView>, Problem> {
     state.room.view(&state).await.map(Json)
 }

@@ -24,7 +24,7 @@ use self::column::{Column, KeepAlive};
 pub(crate) use self::setup::{Challenge, Setup};
 pub(crate) use self::votes::Vote;
 use self::votes::Votes;
-use super::audit::{Statement, is_complete};
+use crate::domain::audit::{Statement, is_complete};
 
 /// What the presenter does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]

@@ -1,0 +1,8 @@
+//! The rules of the stage, without I/O.
+
+pub(crate) mod lab;
+pub(crate) mod pages;
+pub(crate) mod room;
+pub(crate) mod round;
+pub(crate) mod sales;
+pub(crate) mod scene;
