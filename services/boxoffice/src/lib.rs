@@ -1,7 +1,8 @@
 //! The front door of the shop: the only port that buyers need.
 //!
 //! It serves the page, passes requests on to the services, and audits them. `domain/route.rs` has a table of all routes
-//! with their callers. It has no database: a restart only forgets the last rounds.
+//! with their callers. `stage/` has what only the presenter's show needs. The front door has no database: a restart only
+//! forgets the last rounds.
 //!
 //! | path | what it does |
 //! |---|---|
@@ -34,13 +35,12 @@ mod workers;
 pub use config::Config;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use service_kit::{HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
-use crate::stage::workers::rounds::Rounds;
+use crate::stage::Stage;
 use crate::state::AppState;
 
 /// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
@@ -62,25 +62,18 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let addr = listener.local_addr().context("a listening socket has an address")?;
 
     let shop = buyers::Shop::new(&format!("http://{}", reachable(addr)))?;
-    let rounds = Rounds::new(shop.authorized(config.presenter.authorization()?), shutdown.clone());
-    let running_rounds = rounds.tasks.clone();
-    let state = AppState::new(&config, rounds, shutdown.clone())?;
+    let shop = shop.authorized(config.presenter.authorization()?);
+    let state = AppState::new(&config, shutdown.clone())?;
+    let stage = Stage::new(state.clone(), shop);
     let router = HttpService::new("boxoffice", &config.instance)
         .ready_if("suite", state.clone(), |state| async move {
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
         })
-        .router(http::router(state.clone(), token));
-    let feed = tokio::spawn(stage::feed::run(state.clone()));
-    let scenes = tokio::spawn(stage::workers::scenes::run(state.clone()));
-    let page_faults = tokio::spawn(stage::workers::page_faults::run(state.clone()));
+        .router(http::router(state.clone(), stage.clone(), token));
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
-    Ok(service_kit::serve(listener, router, config.hosts, shutdown)
-        .also(prober)
-        .also(feed)
-        .also(scenes)
-        .also(page_faults)
-        .finally(async move { running_rounds.drain(Duration::from_millis(500)).await }))
+    let door = service_kit::serve(listener, router, config.hosts, shutdown).also(prober);
+    Ok(stage.start_workers(door))
 }
 
 /// Returns the address at which this process reaches itself: nothing can connect to 0.0.0.0.

@@ -1,32 +1,19 @@
-//! What the handlers and the workers share.
+//! What all parts of the front door share: the services behind it, and their health.
 
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::response::sse::Event;
-use chrono::{DateTime, Utc};
 use lock_api::Lock;
-use service_kit::{Seats, bearer, http_client};
-use tokio::sync::{Semaphore, broadcast, watch};
+use service_kit::{bearer, http_client};
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::domain::link::Link;
 use crate::domain::topology::Topology;
-use crate::stage::domain::lab::LabView;
-use crate::stage::domain::pages::Pages;
-use crate::stage::domain::sales::Sales;
-use crate::stage::workers::page_faults::PageFaults;
-use crate::stage::workers::room::Room;
-use crate::stage::workers::rounds::Rounds;
-use crate::stage::workers::scenes::Scenes;
 use crate::upstream::{Instance, Upstream};
 
-/// Streams at the same time; a page has one.
-const STREAMS_MAX: usize = 256;
-/// How many times a page may miss its messages until its stream ends: four seconds.
-const FEED_MAX: usize = 16;
 /// Audits at the same time; each reads four databases.
 const AUDITS_MAX: usize = 4;
 
@@ -44,20 +31,6 @@ pub(crate) struct Inner {
     pub(crate) topology: watch::Sender<Topology>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
     pub(crate) locks: watch::Sender<Vec<Lock>>,
-    pub(crate) rounds: Rounds,
-    /// The lab that the page shows. A new round ends it.
-    pub(crate) lab: watch::Sender<Option<LabView>>,
-    pub(crate) sales: Sales,
-    pub(crate) room: Room,
-    pub(crate) scenes: Scenes,
-    /// When the presenter last cleared the stage.
-    pub(crate) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
-    pub(crate) pages: Pages,
-    pub(crate) page_faults: PageFaults,
-    /// The messages for all open pages.
-    pub(crate) feed: broadcast::Sender<Vec<Event>>,
-    /// One slot for each open page.
-    pub(crate) streams: Seats,
     pub(crate) audits: Semaphore,
     pub(crate) shutdown: CancellationToken,
 }
@@ -70,7 +43,7 @@ impl Deref for AppState {
 }
 
 impl AppState {
-    pub(crate) fn new(config: &Config, rounds: Rounds, shutdown: CancellationToken) -> anyhow::Result<Self> {
+    pub(crate) fn new(config: &Config, shutdown: CancellationToken) -> anyhow::Result<Self> {
         let http = http_client();
         let service = |name, urls: &[String]| Upstream::new(&http, name, urls, None, config.answer_within);
         let authorization = config.cluster.lock_token.as_ref().map(bearer::authorization).transpose()?;
@@ -87,16 +60,6 @@ impl AppState {
             link: link.map(|(code, token)| Link::new(code, token, Instant::now())),
             topology: watch::Sender::default(),
             locks: watch::Sender::default(),
-            rounds,
-            lab: watch::Sender::default(),
-            sales: Sales::default(),
-            room: Room::default(),
-            scenes: Scenes::default(),
-            cleared_at: watch::Sender::default(),
-            pages: Pages::default(),
-            page_faults: PageFaults::default(),
-            feed: broadcast::Sender::new(FEED_MAX),
-            streams: Seats::new(STREAMS_MAX),
             audits: Semaphore::new(AUDITS_MAX),
             shutdown,
         })))

@@ -15,7 +15,7 @@ use service_kit::{ApiPath, ApiQuery, Outgoing, Problem};
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
-use crate::stage::domain::pages::{ForPage, Owner};
+use crate::stage::{ForPage, Owner, Stage};
 use crate::state::AppState;
 use crate::upstream;
 
@@ -107,11 +107,12 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
 )]
 pub(super) async fn arm(
     state: State<AppState>,
+    stage: State<Stage>,
     point: ApiPath<String>,
     ApiQuery(page): ApiQuery<ForPage>,
     request: Request,
 ) -> Result<Response, Problem> {
-    send_to_all(state, point, page.owner(), request).await
+    send_to_all(state, stage, point, page.owner(), request).await
 }
 
 /// Disarm a fault point on every instance that has it.
@@ -126,16 +127,18 @@ pub(super) async fn arm(
 )]
 pub(super) async fn disarm(
     state: State<AppState>,
+    stage: State<Stage>,
     point: ApiPath<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    send_to_all(state, point, None, request).await
+    send_to_all(state, stage, point, None, request).await
 }
 
 /// Sends the request to every instance of the service that the name of the point begins with. Returns a refusal if there
 /// is one, and 503 with the names of instances that did not respond.
 async fn send_to_all(
     State(state): State<AppState>,
+    State(stage): State<Stage>,
     ApiPath(point): ApiPath<String>,
     owner: Option<Owner>,
     request: Request,
@@ -150,7 +153,7 @@ async fn send_to_all(
             .with("known", known));
     };
     let request = upstream::copy(request).await?;
-    let mut owners = state.page_faults.lock().await;
+    let mut owners = stage.fault_owners().await;
     let calls = upstream
         .instances
         .iter()

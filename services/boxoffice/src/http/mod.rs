@@ -15,7 +15,7 @@ mod purchases;
 
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{FromRef, State};
 use axum::middleware::from_fn_with_state;
 use axum::{Json, Router};
 use serde::Deserialize;
@@ -25,14 +25,25 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::topology::Topology;
-use crate::stage::http::{lab, rounds, scene, stage, stream};
+use crate::stage::{self, Stage};
 use crate::state::AppState;
 
 /// How long a request waits for the next check of the instances.
 const NEXT_CHECK_WITHIN: Duration = Duration::from_secs(5);
 
+/// The state of the routes. A handler takes only the parts that it needs.
+#[derive(Clone, FromRef)]
+struct Shared {
+    app: AppState,
+    stage: Stage,
+}
+
 /// Returns all routes, and their description. `token` is the presenter's.
-pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa::openapi::OpenApi) {
+pub(crate) fn router(
+    app: AppState,
+    stage: Stage,
+    token: Option<Secret>,
+) -> (Router, utoipa::openapi::OpenApi) {
     let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
         .routes(routes!(events::list, events::create))
         .routes(routes!(events::show))
@@ -46,25 +57,17 @@ pub(crate) fn router(state: AppState, token: Option<Secret>) -> (Router, utoipa:
         .routes(routes!(topology))
         .routes(routes!(audit::show))
         .routes(routes!(audit::statements))
-        .routes(routes!(rounds::start, rounds::list))
-        .routes(routes!(rounds::show))
-        .routes(routes!(lab::show))
-        .routes(routes!(stage::room))
-        .routes(routes!(stage::clear))
         .routes(routes!(events::strategies))
-        .routes(routes!(scene::show, scene::start))
-        .routes(routes!(scene::act))
-        .routes(routes!(scene::vote))
-        .routes(routes!(stream::stream))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
         .routes(routes!(breakpoints::order))
         .routes(routes!(presenter::sign_in))
         .routes(routes!(docs::openapi_of))
         .routes(routes!(docs::problem))
+        .merge(stage::routes().with_state(stage.clone()))
         .split_for_parts();
     let document = openapi::complete(document, token.is_some());
-    let router = router.with_state(state).merge(docs::pages()).merge(page::routes());
+    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page::routes());
     (router.layer(from_fn_with_state(token, presenter::admit)), document)
 }
 

@@ -12,7 +12,7 @@ use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLA
 use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
 use super::pass::pass;
-use crate::stage::domain::room;
+use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
 use crate::upstream;
 
@@ -50,15 +50,19 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
         (status = 422, description = "`idempotency-key-reused`, `limit-reached`, `unknown-event`, `mixed-currencies`, `purchase-refused`"),
     )
 )]
-pub(super) async fn buy(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+pub(super) async fn buy(
+    State(state): State<AppState>,
+    State(stage): State<Stage>,
+    request: Request,
+) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
     // Checkout says what is wrong with a body that cannot be read.
     let cart = extract::parse(&request.body).ok().map(|BuyTickets { items, .. }| items);
     if let Some(cart) = &cart {
-        state.scenes.admit(cart)?;
+        stage.admit(cart)?;
     }
     if !request.headers.contains_key(LOCK_STRATEGY)
-        && let Some((seats, money)) = cart.as_ref().and_then(room::strategies)
+        && let Some((seats, money)) = cart.as_ref().and_then(room_strategies)
     {
         request.headers.insert(LOCK_STRATEGY, HeaderValue::from_static(seats.name()));
         request.headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(money.name()));
@@ -77,7 +81,7 @@ pub(super) async fn buy(State(state): State<AppState>, request: Request) -> Resu
     })?;
     if let Ok(purchase) = serde_json::from_slice(&body) {
         let key = request.headers.get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
-        state.sales.add(&purchase, key.and_then(|key| IdempotencyKey::parse(key).ok()).as_ref());
+        stage.show_sale(&purchase, key.and_then(|key| IdempotencyKey::parse(key).ok()).as_ref());
     }
     Ok(Response::from_parts(parts, body.into()))
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use service_kit::repeat;
 use tokio::sync::Mutex;
 
-use crate::state::AppState;
+use crate::stage::state::Stage;
 
 /// How often the worker looks for changes.
 pub(crate) const EVERY: Duration = Duration::from_millis(250);
@@ -23,35 +23,35 @@ pub(crate) struct Sent {
 }
 
 /// Sends changes to all streams until the front door stops.
-pub(crate) async fn run(state: AppState) {
+pub(crate) async fn run(stage: Stage) {
     let sent = &Mutex::new(Sent::default());
-    let state = &state;
+    let stage = &stage;
     let round = async || {
-        if state.feed.receiver_count() > 0 {
-            let events = changes(state, &mut *sent.lock().await);
+        if stage.feed.receiver_count() > 0 {
+            let events = changes(stage, &mut *sent.lock().await);
             if !events.is_empty() {
                 // All at once, so that each stream writes to its connection once. It fails if the last page was closed just now.
-                let _ = state.feed.send(events);
+                let _ = stage.feed.send(events);
             }
         }
         Ok::<_, Infallible>(())
     };
-    repeat(EVERY, state.shutdown.clone(), round).await;
+    repeat(EVERY, stage.app.shutdown.clone(), round).await;
 }
 
 /// Returns what has changed since `sent`. For a new stream, this is everything.
-pub(crate) fn changes(state: &AppState, sent: &mut Sent) -> Vec<Event> {
+pub(crate) fn changes(stage: &Stage, sent: &mut Sent) -> Vec<Event> {
     let now = [
-        ("topology", Some(json(&*state.topology.borrow()))),
-        ("locks", Some(json(&*state.locks.borrow()))),
+        ("topology", Some(json(&*stage.app.topology.borrow()))),
+        ("locks", Some(json(&*stage.app.locks.borrow()))),
         // Changes every second. It tells a page that the two messages above are up to date.
         ("alive", Some(json(&Utc::now().timestamp()))),
         // Before `cleared`, which resets the menus only if there is no scene.
-        ("scene", Some(json(&state.scenes.view()))),
-        ("cleared", Some(json(&*state.cleared_at.borrow()))),
+        ("scene", Some(json(&stage.scenes.view()))),
+        ("cleared", Some(json(&*stage.cleared_at.borrow()))),
         // Before the round, whose hall needs the place of the lab.
-        ("lab", Some(json(&*state.lab.borrow()))),
-        ("round", state.rounds.newest().as_ref().map(json)),
+        ("lab", Some(json(&*stage.lab.borrow()))),
+        ("round", stage.rounds.newest().as_ref().map(json)),
     ];
     let mut events = Vec::new();
     for (name, data) in now {
@@ -60,7 +60,7 @@ pub(crate) fn changes(state: &AppState, sent: &mut Sent) -> Vec<Event> {
             sent.messages.insert(name, data);
         }
     }
-    let (sales, next_sale) = state.sales.since(sent.next_sale);
+    let (sales, next_sale) = stage.sales.since(sent.next_sale);
     sent.next_sale = next_sale;
     events.extend(sales.map(|sales| Event::default().event("sales").data(sales)));
     events

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use service_kit::ApiJson;
 
 use crate::stage::domain::lab::LabView;
-use crate::state::AppState;
+use crate::stage::state::Stage;
 
 /// Show a lab on all open pages, until the next lab or round.
 #[utoipa::path(
@@ -15,7 +15,7 @@ use crate::state::AppState;
     })),
     responses((status = 204, description = "The pages show it"), (status = 400, description = "`invalid-request`"))
 )]
-pub(crate) async fn show(State(state): State<AppState>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
-    state.lab.send_replace(Some(lab));
+pub(super) async fn show(State(stage): State<Stage>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
+    stage.lab.send_replace(Some(lab));
     StatusCode::NO_CONTENT
 }

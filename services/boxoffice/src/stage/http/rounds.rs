@@ -7,7 +7,7 @@ use axum::response::IntoResponse;
 use service_kit::{ApiJson, ApiPath, Problem};
 
 use crate::stage::domain::round::{RoundList, RoundView, StartRound};
-use crate::state::AppState;
+use crate::stage::state::Stage;
 
 /// Run one round in the background: a burst of buyers, a retry storm, an audit, a verdict.
 #[utoipa::path(
@@ -19,12 +19,12 @@ use crate::state::AppState;
         (status = 409, description = "`round-running`: one round at a time"),
     )
 )]
-pub(crate) async fn start(
-    State(state): State<AppState>,
+pub(super) async fn start(
+    State(stage): State<Stage>,
     ApiJson(request): ApiJson<StartRound>,
 ) -> Result<impl IntoResponse, Problem> {
-    let round = state.rounds.start(request)?;
-    state.lab.send_replace(None);
+    let round = stage.rounds.start(request)?;
+    stage.lab.send_replace(None);
     let location = format!("/v1/rounds/{}", round.id);
     Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(round)))
 }
@@ -34,8 +34,8 @@ pub(crate) async fn start(
     get, path = "/v1/rounds", tag = "rounds", operation_id = "list_rounds",
     responses((status = 200, body = RoundList, description = "Up to 50 rounds"))
 )]
-pub(crate) async fn list(State(state): State<AppState>) -> Json<RoundList> {
-    Json(RoundList { rounds: state.rounds.list() })
+pub(super) async fn list(State(stage): State<Stage>) -> Json<RoundList> {
+    Json(RoundList { rounds: stage.rounds.list() })
 }
 
 /// Show one round: its progress, and its result.
@@ -44,11 +44,11 @@ pub(crate) async fn list(State(state): State<AppState>) -> Json<RoundList> {
     params(("id" = String, Path, description = "From the answer to `POST /v1/rounds`")),
     responses((status = 200, body = RoundView, description = "The round"), (status = 404, description = "`not-found`"))
 )]
-pub(crate) async fn show(
-    State(state): State<AppState>,
+pub(super) async fn show(
+    State(stage): State<Stage>,
     ApiPath(id): ApiPath<String>,
 ) -> Result<Json<RoundView>, Problem> {
-    let round = state.rounds.list().into_iter().find(|round| round.id == id);
+    let round = stage.rounds.list().into_iter().find(|round| round.id == id);
     round
         .map(Json)
         .ok_or_else(|| Problem::not_found(format!("there is no round {id}; only the last 50 are kept")))

@@ -10,13 +10,13 @@ use utoipa::ToSchema;
 
 use crate::stage::domain::pages::ForPage;
 use crate::stage::domain::scene::{Action, Setup, Vote};
+use crate::stage::state::Stage;
 use crate::stage::workers::scenes::SceneView;
-use crate::state::AppState;
 
 /// The body of `POST /v1/scene/actions`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Act {
+pub(super) struct Act {
     action: Action,
 }
 
@@ -25,8 +25,8 @@ pub(crate) struct Act {
     get, path = "/v1/scene", tag = "scene", operation_id = "show_scene",
     responses((status = 200, body = SceneView, description = "The scene, if there is one"))
 )]
-pub(crate) async fn show(State(state): State<AppState>) -> Json<SceneView> {
-    Json(state.scenes.view())
+pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
+    Json(stage.scenes.view())
 }
 
 /// Start a scene on a new event, in place of the one before.
@@ -40,13 +40,13 @@ pub(crate) async fn show(State(state): State<AppState>) -> Json<SceneView> {
         (status = 403, description = "`faults-disabled`"),
     )
 )]
-pub(crate) async fn start(
-    State(state): State<AppState>,
+pub(super) async fn start(
+    State(stage): State<Stage>,
     ApiQuery(page): ApiQuery<ForPage>,
     ApiJson(setup): ApiJson<Setup>,
 ) -> Result<Json<SceneView>, Problem> {
-    state.scenes.start(&state, setup, page.owner()).await?;
-    Ok(Json(state.scenes.view()))
+    stage.scenes.start(&stage.app, setup, page.owner()).await?;
+    Ok(Json(stage.scenes.view()))
 }
 
 /// Start the next step of a purchase, let the lock expire, or lose the card processor's reply.
@@ -58,12 +58,12 @@ pub(crate) async fn start(
         (status = 409, description = "`action-refused`"),
     )
 )]
-pub(crate) async fn act(
-    State(state): State<AppState>,
+pub(super) async fn act(
+    State(stage): State<Stage>,
     ApiJson(Act { action }): ApiJson<Act>,
 ) -> Result<Json<SceneView>, Problem> {
-    state.scenes.act(&state, action).await?;
-    Ok(Json(state.scenes.view()))
+    stage.scenes.act(&stage.app, action).await?;
+    Ok(Json(stage.scenes.view()))
 }
 
 /// Guess whether the challenge will succeed.
@@ -75,13 +75,13 @@ pub(crate) async fn act(
         (status = 409, description = "`vote-closed`, `action-refused`"),
     )
 )]
-pub(crate) async fn vote(
-    State(state): State<AppState>,
+pub(super) async fn vote(
+    State(stage): State<Stage>,
     remote: Option<Extension<Remote>>,
     ApiJson(vote): ApiJson<Vote>,
 ) -> Result<Json<SceneView>, Problem> {
     // A call inside this process has no connection.
     let from = remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from);
-    state.scenes.vote(vote, from)?;
-    Ok(Json(state.scenes.view()))
+    stage.scenes.vote(vote, from)?;
+    Ok(Json(stage.scenes.view()))
 }

@@ -32,6 +32,7 @@ use utoipa::IntoParams;
 
 use crate::domain::wait::Wait;
 use crate::stage::feed::{self, EVERY, Sent};
+use crate::stage::state::Stage;
 use crate::state::AppState;
 
 /// How long inventory may take to return the stock.
@@ -42,7 +43,7 @@ const STOCK_LEN_MAX: usize = 64 * 1024;
 /// What to watch.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Watch {
+pub(super) struct Watch {
     /// The event whose stock is sent; without it, no stock is sent.
     #[param(example = "example-gala")]
     event_id: Option<EventId>,
@@ -60,22 +61,22 @@ pub(crate) struct Watch {
         (status = 200, content_type = "text/event-stream", description = "The present state, then its changes"),
     )
 )]
-pub(crate) async fn stream(
-    State(state): State<AppState>,
+pub(super) async fn stream(
+    State(stage): State<Stage>,
     ApiQuery(Watch { event_id, end_after, page }): ApiQuery<Watch>,
 ) -> Result<impl IntoResponse, Problem> {
     // If too many pages are open, the oldest stream ends. Its page connects again.
-    let slot = state.streams.take().expect("a stream is never marked as busy");
-    let shutdown = state.shutdown.clone();
-    let page = page.map(|page| state.pages.open(page));
+    let slot = stage.streams.take().expect("a stream is never marked as busy");
+    let shutdown = stage.app.shutdown.clone();
+    let page = page.map(|page| stage.pages.open(page));
     // Subscribed, so that the prober reads the locks.
-    let locks = state.locks.subscribe();
+    let locks = stage.app.locks.subscribe();
     // Subscribed before the first messages are written, so that no change is missed. The page ignores a sale that it has.
-    let feed = state.feed.subscribe();
-    let first = feed::changes(&state, &mut Sent::default());
+    let feed = stage.feed.subscribe();
+    let first = feed::changes(&stage, &mut Sent::default());
     // A page that is too slow loses messages. Then its stream ends, and it connects again.
     let next = stream::unfold(feed, async |mut feed| feed.recv().await.ok().map(|events| (events, feed)));
-    let stocks = stream::iter(event_id).flat_map(move |event_id| stocks(state.clone(), event_id));
+    let stocks = stream::iter(event_id).flat_map(move |event_id| stocks(stage.app.clone(), event_id));
     // The stream also ends with the front door; otherwise it would delay the shutdown.
     let end = async move {
         let _open = (locks, page);

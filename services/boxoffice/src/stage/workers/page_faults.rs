@@ -9,7 +9,7 @@ use futures::future::join_all;
 use service_kit::{NoResponse, Outgoing, repeat};
 use tokio::sync::Mutex;
 
-use crate::stage::domain::pages::Owner;
+use crate::stage::domain::pages::{Owner, Pages};
 use crate::state::AppState;
 
 const EVERY: Duration = Duration::from_millis(500);
@@ -19,19 +19,19 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pages that have armed fault points, by point. Locked while a point changes, so that a rule and its owner change together.
 pub(crate) type PageFaults = Mutex<BTreeMap<String, Owner>>;
 
-pub(crate) async fn run(state: AppState) {
-    let state = &state;
+/// Disarms the points of closed pages until the front door stops, and then all points of pages.
+pub(crate) async fn run(faults: &PageFaults, state: &AppState, pages: &Pages) {
     let round = async || {
-        disarm(state, |owner| state.pages.has_left(owner, Instant::now())).await;
+        disarm(faults, state, |owner| pages.has_left(owner, Instant::now())).await;
         Ok::<_, Infallible>(())
     };
     repeat(EVERY, state.shutdown.clone(), round).await;
-    disarm(state, |_| true).await;
+    disarm(faults, state, |_| true).await;
 }
 
 /// Disarms the points of the chosen owners. A point that an instance may still have is tried again with the next call.
-pub(crate) async fn disarm(state: &AppState, is_chosen: impl Fn(&mut Owner) -> bool) {
-    let mut owners = state.page_faults.lock().await;
+pub(crate) async fn disarm(faults: &PageFaults, state: &AppState, is_chosen: impl Fn(&mut Owner) -> bool) {
+    let mut owners = faults.lock().await;
     let points: Vec<_> =
         owners.iter_mut().filter_map(|(point, owner)| is_chosen(owner).then(|| point.clone())).collect();
     for point in points {

@@ -11,7 +11,7 @@ use service_kit::Problem;
 use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::inventory::{EventList, EventView};
 use ticketing_types::{EventId, PurchaseId, Strategy};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
 use crate::stage::domain::room::{self, PREFIX, RoomView, Tally};
@@ -38,9 +38,13 @@ struct Kept {
 }
 
 impl Room {
-    pub(crate) async fn view(&self, state: &AppState) -> Result<RoomView, Problem> {
+    pub(crate) async fn view(
+        &self,
+        state: &AppState,
+        cleared_at: &watch::Sender<Option<DateTime<Utc>>>,
+    ) -> Result<RoomView, Problem> {
         let mut kept = self.0.lock().await;
-        let cleared_at = *state.cleared_at.borrow();
+        let cleared_at = *cleared_at.borrow();
         if let Some((at, view)) = &kept.reading
             && at.elapsed() < FRESH_FOR
             && kept.cleared_at == cleared_at

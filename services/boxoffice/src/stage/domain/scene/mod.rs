@@ -1,7 +1,7 @@
 //! A scene: two real purchases that the presenter runs step by step (lock, read, write, unlock, charge).
 //!
 //! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change what the purchases may do.
-//! `workers/scenes` sends that to the services as orders for their breakpoints, and records here what they report. Nothing
+//! `stage/workers/scenes` sends that to the services as orders for their breakpoints, and records here what they report. Nothing
 //! is predicted: a lock has expired when the lock cluster says so, and the result is the audit's.
 
 mod column;

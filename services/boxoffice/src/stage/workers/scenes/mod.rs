@@ -1,4 +1,4 @@
-//! Runs the scene: one at a time, for all pages. `domain/scene` has its rules.
+//! Runs the scene: one at a time, for all pages. `stage/domain/scene` has its rules.
 //!
 //! The worker looks at the scene twice per second, which also renews the orders of its breakpoints. It ends a scene whose
 //! page is closed or whose time is over. The purchases then run to their end like any others.
@@ -20,7 +20,7 @@ use tokio::sync::{Mutex, watch};
 use utoipa::ToSchema;
 
 use self::purchases::Purchases;
-use crate::stage::domain::pages::Owner;
+use crate::stage::domain::pages::{Owner, Pages};
 use crate::stage::domain::scene::{Action, Scene, Setup, Vote, refused};
 use crate::state::AppState;
 
@@ -59,14 +59,13 @@ struct Running {
     acted_at: Instant,
 }
 
-/// Looks at the scene until the front door stops.
-pub(crate) async fn run(state: AppState) {
-    let state = &state;
-    repeat(LOOK_EVERY, state.shutdown.clone(), move || state.scenes.look(state)).await;
-    state.scenes.end(state).await;
-}
-
 impl Scenes {
+    /// Looks at the scene until the front door stops.
+    pub(crate) async fn run(&self, state: &AppState, pages: &Pages) {
+        repeat(LOOK_EVERY, state.shutdown.clone(), move || self.look(state, pages)).await;
+        self.end(state).await;
+    }
+
     pub(crate) fn view(&self) -> SceneView {
         self.view.borrow().clone()
     }
@@ -152,14 +151,14 @@ impl Scenes {
         }
     }
 
-    async fn look(&self, state: &AppState) -> Result<(), Infallible> {
+    async fn look(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
         let mut running = self.running.lock().await;
         // A scene with a result stays on the pages, and needs no more work.
         running.take_if(|running| running.scene.result.is_some());
         let Some(Running { scene, purchases, owner, started_at, acted_at }) = &mut *running else {
             return Ok(());
         };
-        let has_left = owner.as_mut().is_some_and(|owner| state.pages.has_left(owner, Instant::now()));
+        let has_left = owner.as_mut().is_some_and(|owner| pages.has_left(owner, Instant::now()));
         if has_left || acted_at.elapsed() > IDLE_MAX || started_at.elapsed() > TIME_MAX {
             self.remove(state, &mut running).await;
             return Ok(());

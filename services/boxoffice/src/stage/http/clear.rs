@@ -1,0 +1,25 @@
+//! `DELETE /v1/stage`: removes the results of a rehearsal from all pages.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use chrono::Utc;
+
+use crate::stage::state::Stage;
+use crate::stage::workers::page_faults;
+
+/// Clear the stage: forget the finished rounds, the last sales, the room, the lab and the scene, and disarm the faults of pages.
+///
+/// Events and purchases stay in the databases.
+#[utoipa::path(
+    delete, path = "/v1/stage", tag = "page", operation_id = "clear_stage",
+    responses((status = 204, description = "The pages are empty"))
+)]
+pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
+    stage.scenes.end(&stage.app).await;
+    page_faults::disarm(&stage.page_faults, &stage.app, |_| true).await;
+    stage.rounds.clear();
+    stage.sales.forget();
+    stage.lab.send_replace(None);
+    stage.cleared_at.send_replace(Some(Utc::now()));
+    StatusCode::NO_CONTENT
+}

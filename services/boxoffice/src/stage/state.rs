@@ -1,0 +1,73 @@
+//! What the handlers and the feed of the stage share.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use axum::response::sse::Event;
+use buyers::Shop;
+use chrono::{DateTime, Utc};
+use service_kit::Seats;
+use tokio::sync::{broadcast, watch};
+
+use super::domain::lab::LabView;
+use super::domain::pages::Pages;
+use super::domain::sales::Sales;
+use super::workers::page_faults::PageFaults;
+use super::workers::room::Room;
+use super::workers::rounds::Rounds;
+use super::workers::scenes::Scenes;
+use crate::state::AppState;
+
+/// Streams at the same time; a page has one.
+const STREAMS_MAX: usize = 256;
+/// How many times a page may miss its messages until its stream ends: four seconds.
+const FEED_MAX: usize = 16;
+
+/// The state of the stage. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Stage(Arc<Inner>);
+
+pub(crate) struct Inner {
+    /// The services behind the front door, and their health.
+    pub(super) app: AppState,
+    pub(super) rounds: Rounds,
+    /// The lab that the page shows. A new round ends it.
+    pub(super) lab: watch::Sender<Option<LabView>>,
+    pub(super) sales: Sales,
+    pub(super) room: Room,
+    pub(super) scenes: Scenes,
+    /// When the presenter last cleared the stage.
+    pub(super) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
+    pub(super) pages: Pages,
+    pub(super) page_faults: PageFaults,
+    /// The messages for all open pages.
+    pub(super) feed: broadcast::Sender<Vec<Event>>,
+    /// One slot for each open page.
+    pub(super) streams: Seats,
+}
+
+impl Deref for Stage {
+    type Target = Inner;
+    fn deref(&self) -> &Inner {
+        &self.0
+    }
+}
+
+impl Stage {
+    /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this front door.
+    pub(crate) fn new(app: AppState, shop: Shop) -> Self {
+        Self(Arc::new(Inner {
+            rounds: Rounds::new(shop, app.shutdown.clone()),
+            app,
+            lab: watch::Sender::default(),
+            sales: Sales::default(),
+            room: Room::default(),
+            scenes: Scenes::default(),
+            cleared_at: watch::Sender::default(),
+            pages: Pages::default(),
+            page_faults: PageFaults::default(),
+            feed: broadcast::Sender::new(FEED_MAX),
+            streams: Seats::new(STREAMS_MAX),
+        }))
+    }
+}
