@@ -5,6 +5,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import test from "node:test";
 import { PHONE, press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
+import { eventually } from "./shop.mjs";
 
 const SOURCE = new URL("../../services/boxoffice/src/", import.meta.url);
 const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
@@ -35,10 +36,29 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
       }
     }
     assert(texts.length > 300, `only ${texts.length} texts were found`);
+    texts.push(...await page.evaluate(async () => (await import("/assets/strategy-list.js")).STRATEGIES.map(({ label }) => label)));
     const { components } = await shop.get("/openapi.json");
     for (const name of ["Role", "Verdict"]) texts.push(...components.schemas[name].enum);
     texts.push(...components.schemas.RoundStatus.enum.filter((status) => status !== "done"));
     assert.deepEqual(await untranslated(texts), []);
+  });
+
+  await t.test("a new strategy of the server is in the right menus, in English until it has a translation", async () => {
+    const added = [{ name: "risky", label: "risky: a new mistake", isSafe: false }, { name: "sound", label: "sound: a new lock", isSafe: true }];
+    const visitor = await visit("/buy?lang=es");
+    await visitor.route("**/assets/strategy-list.js", async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: `${await response.text()}STRATEGIES.push(...${JSON.stringify(added)});` });
+    });
+    await visitor.route("**/v1/strategies", (route) => route.fulfill({ json: { strategies: ["none", "raft", "risky", "sound"] } }));
+    const offers = (expected) => eventually(async () => assert.deepEqual(await visitor.locator("select.strategies").evaluateAll((menus) =>
+      menus.map((menu) => [...menu.options].filter(({ hidden }) => !hidden).map(({ text }) => text))), expected));
+    const [none, raft, risky, sound] = ["none: sin protección", "raft: el clúster de bloqueo", ...added.map(({ label }) => label)];
+    await visitor.goto("/");
+    await offers([[none, risky], [raft, sound]]);
+    await visitor.goto("/workbench");
+    await offers([[none, raft, risky, sound]]);
+    await visitor.close();
   });
 
   await t.test("every error of the server has a translation", async () => {

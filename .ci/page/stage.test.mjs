@@ -13,8 +13,13 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
   const isArmed = (points) => eventually(async () => assert.deepEqual(await shop.armed(), points));
 
   await t.test("only strategies with a server are offered", async () => {
-    const offered = () => page.locator(".lane option:not([hidden])").evaluateAll((options) => options.map(({ value }) => value).join(" "));
-    await eventually(async () => assert.equal(await offered(), "none process raft-unfenced raft-early raft atomic optimistic raft-global"));
+    const { strategies } = await shop.get("/v1/strategies");
+    const offered = () => page.locator(".lane option:not([hidden])").evaluateAll((options) => options.map(({ value }) => value));
+    await eventually(async () => assert.deepEqual((await offered()).sort(), strategies.sort()));
+    // A strategy that is added to the server does not change the order of these.
+    const always = "none process raft-unfenced raft-early raft atomic optimistic raft-global".split(" ");
+    const withServer = ["row", "advisory", "redis", "etcd", "consul"];
+    assert.deepEqual((await offered()).filter((name) => [...always, ...withServer].includes(name)), always);
   });
 
   await t.test("under every switch, 10 buyers of 10 seats get the audit's verdict", async () => {

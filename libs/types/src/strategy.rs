@@ -102,7 +102,37 @@ impl Strategy {
     /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was "not
     /// reproduced", not "passed". `raft-unfenced` and `redis` are right until a holder is paused.
     pub fn promises(self) -> bool {
-        !matches!(self, Self::None | Self::Process | Self::RaftUnfenced | Self::RaftEarly | Self::Redis)
+        // Without a default: any buyer may choose a strategy that promises, and the page shows it as safe.
+        match self {
+            Self::None | Self::Process | Self::RaftUnfenced | Self::RaftEarly | Self::Redis => false,
+            Self::Raft
+            | Self::RaftGlobal
+            | Self::Optimistic
+            | Self::Atomic
+            | Self::Row
+            | Self::Advisory
+            | Self::Etcd
+            | Self::Consul => true,
+        }
+    }
+
+    /// Returns a few English words that explain the strategy. The menus of the page show them behind its name.
+    pub fn summary(self) -> &'static str {
+        match self {
+            Self::None => "no protection",
+            Self::Process => "a local mutex",
+            Self::Raft => "the lock cluster",
+            Self::RaftUnfenced => "only a lock",
+            Self::RaftEarly => "unlocks too early",
+            Self::RaftGlobal => "one lock for all",
+            Self::Optimistic => "version check",
+            Self::Atomic => "conditional update",
+            Self::Row => "select … for update",
+            Self::Advisory => "a PostgreSQL lock",
+            Self::Redis => "a key that expires",
+            Self::Etcd => "a lock with a lease",
+            Self::Consul => "a key with a session",
+        }
     }
 
     /// Returns how the money is protected if the request does not say.

@@ -9,8 +9,9 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use qrcode::{QrCode, render::svg};
 use serde::Deserialize;
+use serde_json::json;
 use service_kit::{ApiQuery, Problem, input};
-use ticketing_types::Currency;
+use ticketing_types::{Currency, Strategy};
 
 /// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
 /// them as text, and this policy protects it if that is forgotten once.
@@ -77,7 +78,24 @@ pub(super) const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// The decimal places of each currency. Those of the browser differ from ISO 4217, for example for COP.
 static CURRENCIES: LazyLock<String> = LazyLock::new(|| {
     let digits: BTreeMap<_, _> = Currency::all().map(|it| (it.code(), it.minor_digits())).collect();
-    format!("export const DIGITS = {};\n", serde_json::json!(digits))
+    format!("export const DIGITS = {};\n", json!(digits))
+});
+
+/// All strategies, for the menus. A script and not an answer of inventory, so the page has its menus while inventory is down.
+static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
+    let mut strategies = Strategy::ALL.to_vec();
+    // The usual choices come first, and the two mistakes with the lock cluster last.
+    strategies.sort_by_key(|strategy| match strategy {
+        Strategy::None | Strategy::Process | Strategy::Raft | Strategy::RaftUnfenced | Strategy::Atomic => 0,
+        Strategy::RaftEarly | Strategy::RaftGlobal => 2,
+        _ => 1,
+    });
+    let entry = |strategy: Strategy| {
+        let label = format!("{strategy}: {}", strategy.summary());
+        json!({ "name": strategy, "label": label, "isSafe": strategy.promises() })
+    };
+    let entries: Vec<_> = strategies.into_iter().map(entry).collect();
+    format!("export const STRATEGIES = {};\n", json!(entries))
 });
 
 /// The page's routes.
@@ -108,6 +126,7 @@ async fn file(uri: Uri) -> Result<impl IntoResponse, Problem> {
     let (media_type, content) = match FILES.iter().find(|(path, ..)| *path == uri.path()) {
         Some(&(_, media_type, content)) => (media_type, content),
         None if uri.path() == "/assets/currencies.js" => (SCRIPT, CURRENCIES.as_str()),
+        None if uri.path() == "/assets/strategy-list.js" => (SCRIPT, STRATEGIES.as_str()),
         None => return Err(Problem::not_found("the page has no such file")),
     };
     let headers = [

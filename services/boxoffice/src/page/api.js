@@ -83,20 +83,3 @@ export function freshKey() {
   const bytes = crypto.getRandomValues(new Uint8Array(12));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
-
-/** The strategies, with a short explanation. */
-export const STRATEGIES = [
-  ["none", "none: no protection"],
-  ["process", "process: a local mutex"],
-  ["raft", "raft: the lock cluster"],
-  ["raft-unfenced", "raft-unfenced: only a lock"],
-  ["atomic", "atomic: conditional update"],
-  ["optimistic", "optimistic: version check"],
-  ["row", "row: select … for update"],
-  ["advisory", "advisory: a PostgreSQL lock"],
-  ["redis", "redis: a key that expires"],
-  ["etcd", "etcd: a lock with a lease"],
-  ["consul", "consul: a key with a session"],
-  ["raft-early", "raft-early: unlocks too early"],
-  ["raft-global", "raft-global: one lock for all"],
-];

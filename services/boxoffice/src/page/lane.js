@@ -1,9 +1,9 @@
 // One half of the stage: the newest sale with one strategy. Shows its numbers in large digits, and its hall.
 
-import { STRATEGIES } from "./api.js";
 import { make, say } from "./dom.js";
 import { Hall } from "./hall.js";
 import { describe } from "./rounds.js";
+import { STRATEGIES } from "./strategy-list.js";
 import { lookOf } from "./verdicts.js";
 import { t } from "./words.js";
 
@@ -22,11 +22,11 @@ export class Lane {
   shown = 0;
   isMoving = false;
 
-  /** The user can choose one of these strategies. `run(lane)` is called to start a round with this strategy alone. */
-  constructor(strategies, isSafe, run) {
+  /** The user can choose one of the safe strategies, or one of the others. `run(lane)` is called to start a round with this strategy alone. */
+  constructor(isSafe, run) {
     this.hall = new Hall(isSafe);
-    const options = STRATEGIES.filter(([name]) => strategies.includes(name));
-    this.select = make("select", { class: "strategies", "aria-label": t("Strategy") }, ...options.map(([name, words]) => make("option", { value: name }, t(words))));
+    const options = STRATEGIES.filter((strategy) => strategy.isSafe === isSafe);
+    this.select = make("select", { class: "strategies", "aria-label": t("Strategy") }, ...options.map(({ name, label }) => make("option", { value: name }, t(label))));
     // The result of one strategy must not stand under the name of another.
     this.select.addEventListener("change", () => this.clear());
     this.button = make("button", { type: "button" }, t("Only this one"));

@@ -1,10 +1,11 @@
 // Shows events and their seats, and buys tickets.
 
-import { STRATEGIES, ask, freshKey, slug } from "./api.js";
+import { ask, freshKey, slug } from "./api.js";
 import { DIGITS } from "./currencies.js";
 import { byId, make, ms, say } from "./dom.js";
 import * as events from "./events.js";
 import { money, readPrice } from "./price.js";
+import { STRATEGIES } from "./strategy-list.js";
 import { ifEnglish, t } from "./words.js";
 
 const ANSWERS_MAX = 40;
@@ -18,7 +19,7 @@ export async function start(watch) {
   const currencies = byId("create").elements.currency;
   currencies.append(...Object.keys(DIGITS).map((code) => make("option", { selected: code === "EUR" }, code)));
   for (const select of document.querySelectorAll("select.strategies")) {
-    select.append(...STRATEGIES.map(([name, words]) => make("option", { value: name, selected: name === "raft" }, t(words))));
+    select.append(...STRATEGIES.map(({ name, label }) => make("option", { value: name, selected: name === "raft" }, t(label))));
   }
   say(byId("key"), key);
   byId("create").addEventListener("submit", create);

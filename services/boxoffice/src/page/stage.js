@@ -12,17 +12,17 @@ import * as money from "./money.js";
 import { dismiss, succeeded } from "./notice.js";
 import { play } from "./rounds.js";
 import * as steps from "./steps.js";
+import { STRATEGIES } from "./strategy-list.js";
 import * as timeline from "./timeline.js";
 import { lookOf, sideBySide } from "./verdicts.js";
 import { whileShown } from "./view.js";
 import { t, translate } from "./words.js";
 
 /** These strategies can sell a seat twice. Their rounds are on the left. */
-const WEAK = ["none", "process", "raft-unfenced", "raft-early", "redis"];
-const SAFE = ["raft", "raft-global", "atomic", "optimistic", "row", "advisory", "etcd", "consul"];
+const WEAK = STRATEGIES.filter(({ isSafe }) => !isSafe).map(({ name }) => name);
 const FAULTS_REFRESH_MS = 2000;
 const KEPT_EVENTS = 40;
-const lanes = [WEAK, SAFE].map((strategies) => new Lane(strategies, strategies === SAFE, (lane) => run([lane])));
+const lanes = [false, true].map((isSafe) => new Lane(isSafe, (lane) => run([lane])));
 const rounds = new Map();
 /** The sales to the phones, in the shape of rounds. */
 const rooms = new Map();

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use boxoffice::Config;
+use serde_json::{Value, json};
+use ticketing_types::Strategy;
 
 use crate::stub::{Door, Stub, config};
 
@@ -35,6 +37,25 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     assert!(seen.len() >= 10, "{seen:?}");
     let code = door.get("/qr.svg").await.text().await.expect("text");
     assert!(code.contains("<svg"), "{code}");
+}
+
+#[tokio::test]
+async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
+    // No inventory runs behind this front door.
+    let door = Door::open(config()).await;
+    let script = door.get("/assets/strategy-list.js").await.text().await.expect("text");
+    let list = script.strip_prefix("export const STRATEGIES = ").and_then(|rest| rest.strip_suffix(";\n"));
+    let list: Vec<Value> = serde_json::from_str(list.expect("one constant")).expect("JSON");
+
+    assert_eq!(list.len(), Strategy::ALL.len());
+    let place =
+        |strategy: Strategy| list.iter().position(|entry| entry["name"] == strategy.name()).expect("listed");
+    for &strategy in Strategy::ALL {
+        assert_eq!(list[place(strategy)]["isSafe"], strategy.promises(), "{strategy}");
+    }
+    assert_eq!(list[0], json!({ "name": "none", "label": "none: no protection", "isSafe": false }));
+    let menu = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul raft-early raft-global";
+    assert!(menu.split(' ').map(|name| place(name.parse().expect("a strategy"))).is_sorted(), "{script}");
 }
 
 #[tokio::test]
