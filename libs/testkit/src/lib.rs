@@ -7,6 +7,7 @@
 //! * [`check_flags`] checks that every flag has an environment variable and a help text.
 //! * [`break_commits`] makes a PostgreSQL server close the connection during a commit.
 //! * [`cut_after`] cancels a future at one of its await points.
+//! * [`LockCluster`] runs lock nodes inside the test.
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Program`] starts, stops and kills a real program.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
@@ -19,6 +20,7 @@ mod database;
 mod documented;
 mod eventually;
 mod flags;
+mod lock_cluster;
 mod lock_server;
 mod outputs;
 mod program;
@@ -32,6 +34,7 @@ pub use database::{TestDb, each_engine, own_postgres, postgres, sqlite};
 pub use documented::check_documented;
 pub use eventually::{eventually, found_within, wait_ready};
 pub use flags::check_flags;
+pub use lock_cluster::{LockCluster, lock_members};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use program::{Program, binary, free_ports};

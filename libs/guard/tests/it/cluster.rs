@@ -3,50 +3,25 @@
 use std::time::Duration;
 
 use guard::{ClientConfig, GuardError, Guards, WriteRule};
-use lock_node::{Node, NodeConfig, Secret};
-use service_kit::Metrics;
-use tempfile::TempDir;
-use testkit::eventually;
+use service_kit::{Metrics, Secret};
+use testkit::{LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
 
 const SHORT: Duration = Duration::from_millis(100);
 const LONG: Duration = Duration::from_secs(20);
 
-pub(crate) struct Cluster {
-    node: Node,
-    _dir: TempDir,
+/// Returns the guards of one process: they have their own session.
+fn guards_of(cluster: &LockCluster, label: &str) -> Guards {
+    guards_showing(cluster, label, None)
 }
 
-impl Cluster {
-    /// One node: enough for what a lock promises, though not for surviving a crash.
-    pub(crate) async fn start() -> Self {
-        Self::guarded_by(None).await
-    }
-
-    /// One that wants this token of its clients.
-    async fn guarded_by(client_token: Option<Secret>) -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
-        let config = NodeConfig { client_token, ..NodeConfig::alone(dir.path()) };
-        Self { node: Node::start(config).await.expect("a node"), _dir: dir }
-    }
-
-    pub(crate) fn url(&self) -> String {
-        self.node.client_url().to_owned()
-    }
-
-    /// What a process would have: its own session.
-    fn guards(&self, label: &str) -> Guards {
-        self.guards_showing(label, None)
-    }
-
-    fn guards_showing(&self, label: &str, token: Option<&str>) -> Guards {
-        Guards::new(ClientConfig {
-            ttl: Duration::from_millis(500),
-            label: label.to_owned(),
-            token: token.map(str::to_owned),
-            ..ClientConfig::new([self.node.client_url()])
-        })
-    }
+fn guards_showing(cluster: &LockCluster, label: &str, token: Option<&str>) -> Guards {
+    Guards::new(ClientConfig {
+        ttl: Duration::from_millis(500),
+        label: label.to_owned(),
+        token: token.map(str::to_owned),
+        ..ClientConfig::new(cluster.urls())
+    })
 }
 
 fn names() -> Vec<String> {
@@ -62,8 +37,8 @@ fn token(rule: WriteRule) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_is_inside_and_the_next_one_has_a_higher_token() {
-    let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
+    let cluster = LockCluster::start(1).await;
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let first = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
         let refused = two.enter(strategy, &names()[..1], SHORT).await;
@@ -80,13 +55,13 @@ async fn one_is_inside_and_the_next_one_has_a_higher_token() {
     drop(third);
     one.close().await;
     two.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_token_tells() {
-    let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
+    let cluster = LockCluster::start(1).await;
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let paused = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
     let later = one.enter(Strategy::Raft, &["event/3".to_owned()], LONG).await.expect("free");
@@ -102,13 +77,13 @@ async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_toke
     assert!(one.enter(Strategy::Raft, &names(), LONG).await.is_ok(), "with a new session");
     one.close().await;
     two.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whoever_stops_waiting_leaves_no_place_behind() {
-    let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
+    let cluster = LockCluster::start(1).await;
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let names = names();
     let waiting = two.enter(Strategy::Raft, &names, LONG);
@@ -118,13 +93,13 @@ async fn whoever_stops_waiting_leaves_no_place_behind() {
     assert!(one.enter(Strategy::Raft, &names, LONG).await.is_ok());
     one.close().await;
     two.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_metrics_show_how_long_a_lock_was_waited_for_and_held_and_its_release() {
-    let cluster = Cluster::start().await;
-    let (guards, metrics) = (cluster.guards("one"), Metrics::new("inventory", "inventory-1"));
+    let cluster = LockCluster::start(1).await;
+    let (guards, metrics) = (guards_of(&cluster, "one"), Metrics::new("inventory", "inventory-1"));
     guards.register(&metrics);
     let first = guards.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let names = names();
@@ -144,40 +119,41 @@ async fn the_metrics_show_how_long_a_lock_was_waited_for_and_held_and_its_releas
     assert!(seconds("waiting") >= Some(SHORT.as_secs_f64()), "{}", metrics.encode());
     assert!(seconds("holding") >= Some(SHORT.as_secs_f64()), "{}", metrics.encode());
     guards.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_released_before_the_write_is_free_during_the_write() {
-    let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
+    let cluster = LockCluster::start(1).await;
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let mut early = one.enter(Strategy::RaftEarly, &names(), LONG).await.expect("free");
     assert!(two.enter(Strategy::RaftEarly, &names(), SHORT).await.is_err());
     early.before_write();
     assert!(two.enter(Strategy::RaftEarly, &names(), LONG).await.is_ok(), "the mistake: both are inside");
     one.close().await;
     two.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_lock_for_the_whole_shop_makes_buyers_of_different_events_wait() {
-    let cluster = Cluster::start().await;
-    let (one, two) = (cluster.guards("one"), cluster.guards("two"));
+    let cluster = LockCluster::start(1).await;
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let held = one.enter(Strategy::RaftGlobal, &names()[..1], LONG).await.expect("free");
     assert!(two.enter(Strategy::RaftGlobal, &names()[1..], SHORT).await.is_err());
     assert!(two.enter(Strategy::Raft, &names()[1..], LONG).await.is_ok());
     drop(held);
     one.close().await;
     two.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_why_not() {
-    let cluster = Cluster::guarded_by(Secret::new("what clients say")).await;
+    let cluster =
+        LockCluster::start_with(1, |node| node.client_token = Secret::new("what clients say")).await;
     for token in [None, Some("a guess")] {
-        let stranger = cluster.guards_showing("stranger", token);
+        let stranger = guards_showing(&cluster, "stranger", token);
         for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
             let refused = stranger.enter(strategy, &names(), LONG).await;
             let refused = refused.map(|_| ()).expect_err("a stranger");
@@ -189,17 +165,17 @@ async fn a_cluster_that_wants_a_token_takes_who_shows_it_and_tells_the_others_wh
         assert!(free.is_ok(), "without the cluster no token is needed");
         stranger.close().await;
     }
-    let known = cluster.guards_showing("known", Some("what clients say"));
+    let known = guards_showing(&cluster, "known", Some("what clients say"));
     let entry = known.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     drop(entry);
     known.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lock_of_a_charge_is_never_passed_on() {
-    let cluster = Cluster::start().await;
-    let guards = cluster.guards("one").passing_on(LONG);
+    let cluster = LockCluster::start(1).await;
+    let guards = guards_of(&cluster, "one").passing_on(LONG);
     let enter = async || {
         let entry = guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG).await;
         tokio::task::yield_now().await;
@@ -208,16 +184,16 @@ async fn the_lock_of_a_charge_is_never_passed_on() {
     let (first, second) = tokio::join!(enter(), enter());
     assert!(first < second, "{first}, {second}");
     guards.close().await;
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_wait_for_a_held_lock_is_not_taken_for_a_missing_majority() {
-    let cluster = Cluster::start().await;
-    let [one, two] = [(); 2].map(|()| Guards::new(ClientConfig::new([cluster.url()])));
+    let cluster = LockCluster::start(1).await;
+    let [one, two] = [(); 2].map(|()| Guards::new(ClientConfig::new(cluster.urls())));
     let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let refused = two.enter(Strategy::Raft, &names(), Duration::from_secs(5)).await;
     assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));
     drop(held);
-    cluster.node.shutdown().await;
+    cluster.shutdown().await;
 }

@@ -7,11 +7,9 @@ use std::time::Duration;
 use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
 use service_db::{Db, with_tx};
 use service_kit::Metrics;
-use testkit::{LockServer, TestDb, cut_after};
+use testkit::{LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
 use tokio::time::{sleep, timeout};
-
-use crate::cluster::Cluster;
 
 const SHORT: Duration = Duration::from_millis(300);
 const LONG: Duration = Duration::from_secs(45);
@@ -25,7 +23,7 @@ struct World {
 }
 
 enum Server {
-    Cluster(Cluster),
+    Cluster(LockCluster),
     Other(LockServer),
     Database(TestDb),
 }
@@ -38,7 +36,7 @@ impl World {
                 Server::Other(LockServer::start(strategy.name()).await?)
             }
             Strategy::Row | Strategy::Advisory => Server::Database(testkit::postgres().await?),
-            _ => Server::Cluster(Cluster::start().await),
+            _ => Server::Cluster(LockCluster::start(1).await),
         };
         Some(Self { strategy, server })
     }
@@ -52,7 +50,7 @@ impl World {
         let mut rivals = RivalArgs::default();
         match &self.server {
             Server::Cluster(cluster) => {
-                return Guards::new(ClientConfig { ttl, ..ClientConfig::new([cluster.url()]) });
+                return Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) });
             }
             Server::Other(server) => match self.strategy {
                 Strategy::Redis => rivals.redis_url = Some(server.url()),

@@ -71,7 +71,7 @@ fn pid(text: &str) -> Pid {
 }
 
 async fn client(shell: &Shell) -> LockClient {
-    LockClient::connect(ClientConfig::new([shell.node.client_url()])).await.expect("a client")
+    LockClient::connect(ClientConfig::new([shell.url()])).await.expect("a client")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,7 +9,7 @@ async fn urls_durations_and_token_files_work_as_people_write_them() {
     let shell = Shell::start_with(|config| config.client_token = Secret::new("for clients")).await;
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, "\u{feff}for clients\r\n").expect("written");
-    let url = shell.node.client_url().replace("http://127.0.0.1", "localhost");
+    let url = shell.url().replace("http://127.0.0.1", "localhost");
     let args = ["lock", "gate", "--ttl", "1m30s", "--wait", "10.5s", "--", "true"];
     let mut command = lockctl(&format!("{url}, {url}/"), &args);
     command.env_remove("LOCK_ADMIN_TOKEN").env("LOCK_CLIENT_TOKEN_FILE", file.path());

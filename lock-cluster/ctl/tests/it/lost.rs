@@ -38,8 +38,7 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
 async fn a_command_whose_cluster_is_gone_is_killed() {
     let shell = Shell::start().await;
     let (mut holder, _input) = shell.hold("gate", "echo held; read line").await;
-    let Shell { node, _dir } = shell;
-    node.shutdown().await;
+    shell.cluster.shutdown().await;
     let status = tokio::time::timeout(SOON, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
 }
@@ -64,7 +63,7 @@ async fn forward(url: &str) -> (String, JoinSet<()>) {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lock() {
     let shell = Shell::start().await;
-    let (url, link) = forward(shell.node.client_url()).await;
+    let (url, link) = forward(shell.url()).await;
     let script = "trap '' TERM; echo held; while :; do sleep 0.01; done";
     let command = lockctl(&url, &["lock", "gate", "--ttl", "2s", "--", "sh", "-c", script]);
     let (mut holder, _input) = held(command).await;
@@ -75,7 +74,7 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     assert!(is_alive(&pid_of_command));
 
     drop(link);
-    let next = LockClient::connect(ClientConfig::new([shell.node.client_url()])).await.expect("a client");
+    let next = LockClient::connect(ClientConfig::new([shell.url()])).await.expect("a client");
     let grant = next.acquire(&["gate".to_owned()], SOON).await.expect("the session of the first ends");
     assert!(!is_alive(&pid_of_command), "both run under the lock");
     drop(grant);
@@ -111,7 +110,7 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
         .expect("it runs");
     let grandchild = eventually(SOON, "a grandchild", async || std::fs::read_to_string(&pid_file).ok()).await;
     assert!(is_alive(&grandchild));
-    shell.node.shutdown().await;
+    shell.cluster.shutdown().await;
     let status = tokio::time::timeout(SOON, holder.wait()).await;
     assert_eq!(status.expect("in time").expect("it ends").code(), Some(70));
     eventually(SOON, "the grandchild to be gone", async || (!is_alive(&grandchild)).then_some(())).await;

@@ -17,10 +17,9 @@ mod wall_clock;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use lock_node::{Member, Node, NodeConfig, Secret};
+use lock_node::{NodeConfig, Secret};
 use serde_json::Value;
-use tempfile::TempDir;
-use testkit::free_ports;
+use testkit::LockCluster;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
@@ -30,8 +29,8 @@ const ADMIN_TOKEN: &str = "let me in";
 
 /// One node, and the means to run `lockctl` against it.
 struct Shell {
-    node: Node,
-    _dir: TempDir,
+    /// The node, and a guest that is not started.
+    cluster: LockCluster,
 }
 
 impl Shell {
@@ -40,23 +39,30 @@ impl Shell {
     }
 
     async fn start_with(change: impl Fn(&mut NodeConfig)) -> Self {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let mut config = config(1, dir.path());
-        change(&mut config);
-        let node = Node::start(config).await.expect("the node starts");
-        testkit::wait_ready(SOON, node.client_url()).await;
-        Self { node, _dir: dir }
+        let cluster = LockCluster::start_with_guests(1, 1, |config| {
+            config.admin_token = Secret::new(ADMIN_TOKEN);
+            // The guest learns the other member when it is added.
+            config.members.retain(|member| member.id == config.id);
+            change(config);
+        })
+        .await;
+        testkit::wait_ready(SOON, &cluster.url(0)).await;
+        Self { cluster }
+    }
+
+    fn url(&self) -> &str {
+        self.cluster.node(0).client_url()
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        lockctl(self.node.client_url(), args)
+        lockctl(self.url(), args)
     }
 
     /// The same, started by another program that has its say before.
     fn command_by(&self, starter: &[&str], args: &[&str]) -> Command {
         let mut command = Command::new(starter[0]);
         command.args(&starter[1..]).arg(LOCKCTL).args(args);
-        at(command, self.node.client_url())
+        at(command, self.url())
     }
 
     async fn run(&self, args: &[&str]) -> Output {
@@ -87,21 +93,6 @@ async fn held(mut command: Command) -> (Child, ChildStdin) {
     assert_eq!(line.as_deref(), Some("held"));
     let input = holder.stdin.take().expect("a pipe");
     (holder, input)
-}
-
-/// A node on this machine that knows of no other; 1 founds a cluster.
-fn config(id: u64, dir: &std::path::Path) -> NodeConfig {
-    let ports = free_ports(2);
-    let member = Member {
-        id,
-        peer_addr: format!("127.0.0.1:{}", ports[0]),
-        client_addr: format!("127.0.0.1:{}", ports[1]),
-    };
-    NodeConfig {
-        bootstrap: id == 1,
-        admin_token: Secret::new(ADMIN_TOKEN),
-        ..NodeConfig::member(id, &[member], dir).expect("addresses")
-    }
 }
 
 fn lockctl(url: &str, args: &[&str]) -> Command {

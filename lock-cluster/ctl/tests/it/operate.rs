@@ -1,8 +1,8 @@
 //! Backup and restore, and changes of members.
 
-use lock_node::Node;
+use lock_node::Member;
 
-use crate::{Shell, config, text};
+use crate::{Shell, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
@@ -31,11 +31,9 @@ async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_added_promoted_and_removed() {
-    let shell = Shell::start().await;
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let config = config(2, dir.path());
-    let (client_addr, peer_addr) = (config.client_addr.to_string(), config.peer_addr.to_string());
-    let guest = Node::start(config).await.expect("it starts");
+    let mut shell = Shell::start().await;
+    shell.cluster.launch(1).await;
+    let Member { peer_addr, client_addr, .. } = shell.cluster.member(1).clone();
     let add = ["members", "add", "2", "--peer-addr", &peer_addr, "--client-addr", &client_addr];
     let members = shell.json(&[add.as_slice(), &["--learner"]].concat()).await;
     assert_eq!(members[1]["voter"], false);
@@ -45,5 +43,5 @@ async fn members_are_added_promoted_and_removed() {
     assert_eq!(shell.json(&["members", "remove", "2"]).await.as_array().map(Vec::len), Some(1));
     assert_eq!(shell.run(&["members", "promote", "2"]).await.status.code(), Some(1));
     assert_eq!(shell.run(&["members", "remove", "1"]).await.status.code(), Some(1));
-    guest.shutdown().await;
+    shell.cluster.stop(1).await;
 }

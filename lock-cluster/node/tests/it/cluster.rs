@@ -1,15 +1,16 @@
-//! Three nodes in one process.
+//! The test cluster of `testkit`, with what only the tests of the node need: an administrator, sessions and fault points.
 
+use std::ffi::OsString;
+use std::ops::{Deref, DerefMut};
+use std::path::Path;
 use std::time::Duration;
 
-use futures::future::join_all;
 use lock_api::AddMember;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
-use lock_node::{Member, Node, NodeConfig, Secret};
+use lock_node::{Member, Secret};
 use reqwest::Method;
 use serde_json::Value;
-use tempfile::TempDir;
-use testkit::{eventually, free_ports};
+use testkit::{LockCluster, eventually};
 
 use crate::api::{Api, Session};
 
@@ -18,14 +19,23 @@ pub(crate) const SOON: Duration = Duration::from_secs(15);
 /// What administrators of a test cluster say.
 pub(crate) const ADMIN_TOKEN: &str = "let me in";
 
-/// A cluster whose nodes can be shut down and started again.
+/// A [`LockCluster`] with secrets and faults.
 pub(crate) struct Cluster {
-    members: Vec<Member>,
-    /// So many of the members form the cluster; the others have an address, and may join later.
-    founders: usize,
-    dirs: TempDir,
-    nodes: Vec<Option<Node>>,
+    nodes: LockCluster,
     pub(crate) api: Api,
+}
+
+impl Deref for Cluster {
+    type Target = LockCluster;
+    fn deref(&self) -> &LockCluster {
+        &self.nodes
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut LockCluster {
+        &mut self.nodes
+    }
 }
 
 impl Cluster {
@@ -35,51 +45,28 @@ impl Cluster {
 
     /// The same with so many nodes beside it that can [`Cluster::join`].
     pub(crate) async fn start_with_guests(founders: usize, guests: usize) -> Self {
-        let size = founders + guests;
-        let members = members(size);
-        let dirs = tempfile::tempdir().expect("a temporary directory");
-        let urls = members.iter().map(Member::client_url).collect();
-        let mut cluster =
-            Self { members, founders, dirs, nodes: (0..size).map(|_| None).collect(), api: Api::new(urls) };
-        cluster.start_all().await;
-        cluster
-    }
-
-    /// Starts every founder that does not run, and waits for a leader.
-    pub(crate) async fn start_all(&mut self) {
-        let stopped: Vec<usize> = (0..self.founders).filter(|at| self.nodes[*at].is_none()).collect();
-        let started = join_all(stopped.iter().map(|at| Node::start(self.config(*at)))).await;
-        for (at, node) in stopped.into_iter().zip(started) {
-            self.nodes[at] = Some(node.expect("a node starts"));
-        }
-        self.leader().await;
-    }
-
-    /// Starts one node, which may or may not belong to the cluster.
-    pub(crate) async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(Node::start(self.config(at)).await.expect("a node starts"));
+        let nodes = LockCluster::start_with_guests(founders, guests, |config| {
+            config.peer_secret = Secret::new("a secret of peers");
+            config.admin_token = Secret::new(ADMIN_TOKEN);
+            config.enable_faults = true;
+        })
+        .await;
+        Self { api: Api::new(nodes.urls()), nodes }
     }
 
     /// Starts a guest on an empty disk and takes it in.
     pub(crate) async fn join(&mut self, at: usize, voter: bool) {
         self.launch(at).await;
-        let Member { id, peer_addr, client_addr } = self.members[at].clone();
+        let Member { id, peer_addr, client_addr } = self.member(at).clone();
         let member = AddMember { id, peer_addr, client_addr, voter };
         self.admin().add_member(&member).await.expect("it is taken in");
     }
 
-    /// Empties the disk of a node that does not run.
-    pub(crate) fn lose_disk(&self, at: usize) {
-        assert!(self.nodes[at].is_none(), "it runs");
-        let dir = self.dirs.path().join(self.members[at].id.to_string());
-        std::fs::remove_dir_all(dir).expect("it had one");
-    }
-
     /// Removes a member and shuts it down.
     pub(crate) async fn remove(&mut self, at: usize) {
-        let id = self.members[at].id;
+        let id = self.member(at).id;
         self.admin().remove_member(id).await.expect("it is removed");
-        if self.nodes[at].is_some() {
+        if self.runs(at) {
             self.stop(at).await;
         }
     }
@@ -90,49 +77,6 @@ impl Cluster {
         let members = self.node(leader).service().status().members;
         let voters = members.iter().filter(|member| member.voter);
         voters.map(|member| member.id).collect()
-    }
-
-    pub(crate) fn node(&self, at: usize) -> &Node {
-        self.nodes[at].as_ref().expect("it runs")
-    }
-
-    pub(crate) async fn stop(&mut self, at: usize) {
-        let node = self.nodes[at].take().expect("it runs");
-        node.shutdown().await;
-    }
-
-    pub(crate) async fn stop_all(&mut self) {
-        let nodes: Vec<Node> = self.nodes.iter_mut().filter_map(Option::take).collect();
-        join_all(nodes.into_iter().map(Node::shutdown)).await;
-    }
-
-    /// The node that leads, once all running nodes agree.
-    pub(crate) async fn leader(&self) -> usize {
-        let id = eventually(SOON, "one leader that all nodes know", async || {
-            let known: Option<Vec<u64>> =
-                self.nodes.iter().flatten().map(|node| node.service().status().leader).collect();
-            let known = known?;
-            let first = *known.first()?;
-            let runs = self.nodes[usize::try_from(first - 1).ok()?].is_some();
-            (runs && known.iter().all(|id| *id == first)).then_some(first)
-        })
-        .await;
-        usize::try_from(id).expect("a small id") - 1
-    }
-
-    pub(crate) async fn follower(&self) -> usize {
-        let leader = self.leader().await;
-        (0..self.nodes.len())
-            .find(|at| *at != leader && self.nodes[*at].is_some())
-            .expect("more than one node")
-    }
-
-    pub(crate) fn url(&self, at: usize) -> String {
-        self.members[at].client_url()
-    }
-
-    pub(crate) fn urls(&self) -> Vec<String> {
-        self.members.iter().map(Member::client_url).collect()
     }
 
     /// A session over plain HTTP, as curl would have it.
@@ -173,8 +117,7 @@ impl Cluster {
     /// What the leader counts: sessions, locks, waiters.
     pub(crate) async fn counts(&self) -> (usize, usize, usize) {
         let leader = self.leader().await;
-        let node = self.nodes[leader].as_ref().expect("the leader runs");
-        let status = node.service().status();
+        let status = self.node(leader).service().status();
         (status.sessions, status.locks, status.waiters)
     }
 
@@ -186,39 +129,15 @@ impl Cluster {
         })
         .await;
     }
-
-    fn config(&self, at: usize) -> NodeConfig {
-        let id = self.members[at].id;
-        let data_dir = self.dirs.path().join(id.to_string());
-        let config = NodeConfig::member(id, &self.known_to(at), data_dir);
-        NodeConfig {
-            bootstrap: at < self.founders,
-            peer_secret: Secret::new("a secret of peers"),
-            admin_token: Secret::new(ADMIN_TOKEN),
-            enable_faults: true,
-            ..config.expect("loopback and ports")
-        }
-    }
 }
 
-impl Cluster {
-    /// A node that joins later knows the founders and itself.
-    fn known_to(&self, at: usize) -> Vec<Member> {
-        let mut known = self.members[..self.founders].to_vec();
-        if at >= self.founders {
-            known.push(self.members[at].clone());
-        }
-        known
+/// Returns the flags with which the program `lock-node` founds a cluster as the member `at`. Its files are in `dirs/<id>`.
+pub(crate) fn founder_flags(members: &[Member], at: usize, dirs: &Path) -> Vec<OsString> {
+    let id = members[at].id.to_string();
+    let mut flags = Vec::from(["--id", &id, "--bootstrap", "--data-dir"].map(OsString::from));
+    flags.push(dirs.join(&id).into());
+    for Member { id, peer_addr, client_addr } in members {
+        flags.extend(["--member".into(), format!("{id}={peer_addr},{client_addr}").into()]);
     }
-}
-
-/// Members with free ports, ids from 1.
-pub(crate) fn members(size: usize) -> Vec<Member> {
-    let ports = free_ports(2 * size);
-    let member = |(pair, id): (&[u16], u64)| Member {
-        id,
-        peer_addr: format!("127.0.0.1:{}", pair[0]),
-        client_addr: format!("127.0.0.1:{}", pair[1]),
-    };
-    ports.chunks(2).zip(1..).map(member).collect()
+    flags
 }

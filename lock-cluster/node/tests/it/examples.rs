@@ -2,7 +2,7 @@
 
 use testkit::eventually;
 
-use crate::cluster::{Cluster, SOON, members};
+use crate::cluster::{Cluster, SOON};
 
 #[path = "../../examples/client.rs"]
 #[expect(dead_code, reason = "its main is not called")]
@@ -25,7 +25,8 @@ async fn a_lone_node_goes_on_where_it_left_off() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_in_one_process_lose_their_leader_and_nothing_else() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (before, after) = three_in_one_process::run(&members(3), dir.path()).await.expect("it runs");
+    let (before, after) =
+        three_in_one_process::run(&testkit::lock_members(3), dir.path()).await.expect("it runs");
     assert!(after > before);
 }
 

@@ -6,21 +6,17 @@ use std::time::{Duration, Instant};
 
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
-use testkit::{Program, eventually};
+use testkit::{Program, eventually, lock_members};
 use tokio::process::Command;
 
-use crate::cluster::{SOON, members};
+use crate::cluster::{SOON, founder_flags};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-node");
 
 fn start(members: &[Member], at: usize, dirs: &Path) -> Program {
-    let id = members[at].id.to_string();
     let mut command = Command::new(PROGRAM);
-    command.args(["--id", &id, "--bootstrap", "--data-dir"]).arg(dirs.join(&id));
-    for member in members {
-        command.args(["--member", &format!("{}={},{}", member.id, member.peer_addr, member.client_addr)]);
-    }
-    Program::spawn(&format!("lock-node-{id}"), command).expect("it starts")
+    command.args(founder_flags(members, at, dirs));
+    Program::spawn(&format!("lock-node-{}", members[at].id), command).expect("it starts")
 }
 
 /// Which node leads, by its place.
@@ -40,7 +36,7 @@ pub(crate) async fn leader(cluster: &ClusterClient, within: Duration) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_kill_9_of_the_leader_the_next_grant_comes_soon_and_with_a_higher_token() {
-    let members = members(3);
+    let members = lock_members(3);
     let dirs = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
     for node in &mut nodes {
@@ -93,7 +89,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_comes_soon_and_with_a_higher_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
-    let members = members(3);
+    let members = lock_members(3);
     let dirs = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
     for node in &mut nodes {

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use checkout::Config;
 use futures::future::join_all;
 use guard::GuardArgs;
-use lock_node::{Member, Node, NodeConfig};
 use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use tempfile::TempDir;
-use testkit::{TestDb, eventually, for_each_engine, free_ports};
+use testkit::{LockCluster, TestDb, eventually, for_each_engine, wait_ready};
 use tokio_util::sync::CancellationToken;
 
 use crate::shop::{Answer, SOON, order};
@@ -22,12 +20,11 @@ const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];
 struct Suite {
     checkout: Vec<Running>,
     others: Vec<Running>,
-    node: Node,
+    cluster: LockCluster,
     gateway: String,
     inventory: String,
     billing: String,
     shutdown: CancellationToken,
-    _dir: TempDir,
     _db: TestDb,
 }
 
@@ -35,29 +32,16 @@ fn urls(instances: &[Running]) -> Vec<String> {
     instances.iter().map(|instance| format!("http://{}", instance.addr)).collect()
 }
 
-/// One member, which is a quorum.
-fn lock_node(dir: &TempDir) -> (NodeConfig, String) {
-    let ports = free_ports(2);
-    let member = Member {
-        id: 1,
-        peer_addr: format!("127.0.0.1:{}", ports[0]),
-        client_addr: format!("127.0.0.1:{}", ports[1]),
-    };
-    let url = member.client_url();
-    let config = NodeConfig::member(1, &[member], dir.path().join("lock-node")).unwrap();
-    (config, url)
-}
-
 impl Suite {
     async fn start(db: TestDb) -> Self {
-        let (shutdown, dir) = (CancellationToken::new(), tempfile::tempdir().unwrap());
+        let shutdown = CancellationToken::new();
         let stop = || shutdown.clone();
-        let (node, lock_url) = lock_node(&dir);
-        let node = Node::start(node).await.unwrap();
+        let cluster = LockCluster::start(1).await;
+        wait_ready(SOON, &cluster.url(0)).await;
         let service =
             |name: &str, instance: u8| ServiceArgs::new(format!("{name}-{instance}"), db.url_for(name));
         let mut guard: GuardArgs = defaults();
-        guard.cluster.lock_urls = vec![lock_url.clone()];
+        guard.cluster.lock_urls = cluster.urls();
         let gateway = card_gateway::Config { service: service("gateway", 1), ..defaults() };
         let gateway = card_gateway::start(gateway, stop()).await.unwrap();
         let gateway_url = format!("http://{}", gateway.addr);
@@ -82,23 +66,16 @@ impl Suite {
             };
             checkout.push(checkout::start(config, stop()).await.unwrap());
         }
-        let suite = Self {
+        Self {
             gateway: gateway_url,
             inventory: urls(&inventory)[0].clone(),
             billing: urls(&billing)[0].clone(),
             checkout,
-            node,
+            cluster,
             others: inventory.into_iter().chain(billing).chain([gateway]).collect(),
             shutdown,
-            _dir: dir,
             _db: db,
-        };
-        eventually(SOON, "a leader of the lock cluster", async || {
-            let ready = Answer::of(http_client().get(format!("{lock_url}/readyz"))).await;
-            (ready.status == 200).then_some(())
-        })
-        .await;
-        suite
+        }
     }
 
     async fn event(&self, id: &str, capacity: u32, more: Value) {
@@ -141,7 +118,7 @@ impl Suite {
         for instance in self.others.into_iter().chain(self.checkout) {
             instance.join().await.unwrap();
         }
-        self.node.shutdown().await;
+        self.cluster.shutdown().await;
     }
 }
 

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use guard::RivalArgs;
-use lock_node::{Node, NodeConfig};
 use reqwest::Method;
-use testkit::{LockServer, eventually};
+use testkit::{LockCluster, LockServer, eventually};
 use ticketing_types::Strategy;
 
 use crate::shop::{Reply, Shop, cart};
@@ -56,13 +55,12 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_a
     let Some(redis) = LockServer::start("redis").await else { return };
     let Some(etcd) = LockServer::start("etcd").await else { return };
     let Some(consul) = LockServer::start("consul").await else { return };
-    let dir = tempfile::tempdir().expect("a directory");
-    let node = Node::start(NodeConfig::alone(dir.path())).await.expect("a lock node");
+    let cluster = LockCluster::start(1).await;
     let db = testkit::sqlite();
     // Each strategy has its own instances, so that all pauses pass at the same time.
     let open = || {
         Shop::open_with(&db, 2, |config| {
-            config.guard.cluster.lock_urls = vec![node.client_url().into()];
+            config.guard.cluster.lock_urls = cluster.urls();
             config.guard.session_ttl = Duration::from_secs(2);
             config.guard.rivals = RivalArgs {
                 redis_url: Some(redis.url()),
@@ -84,5 +82,5 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_a
         }
     });
     tokio::join!(join_all(unchecked), join_all(checked));
-    node.shutdown().await;
+    cluster.shutdown().await;
 }

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use lock_node::{Member, Node, NodeConfig};
 use reqwest::Method;
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use testkit::{TestDb, eventually, free_ports};
+use testkit::{LockCluster, TestDb, eventually};
 use ticketing_types::Strategy;
 
 use crate::shop::{Shop, cart, cart_for, outcomes};
@@ -18,75 +16,26 @@ const SESSION_TTL: Duration = Duration::from_secs(5);
 /// Where a holder is paused: short, so that it is soon taken for dead.
 const SESSION_TTL_SHORT: Duration = Duration::from_secs(2);
 
-/// Lock nodes that can be stopped and started again.
-struct Cluster {
-    members: Vec<Member>,
-    dirs: TempDir,
-    nodes: Vec<Node>,
+/// Makes the cluster grant tokens that no new cluster reaches during a test.
+async fn raise_tokens(cluster: &LockCluster) {
+    let session = format!("{}/v1/sessions/{}", cluster.url(0), uuid::Uuid::new_v4());
+    let open = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
+    let opened = reqwest::Client::new().put(session).json(&open).send().await.expect("an answer");
+    assert_eq!(opened.status(), 201);
 }
 
-impl Cluster {
-    async fn start(size: u64) -> Self {
-        let ports = free_ports(2 * usize::try_from(size).expect("small"));
-        let members = (1..=size).zip(ports.chunks(2)).map(|(id, ports)| Member {
-            id,
-            peer_addr: format!("127.0.0.1:{}", ports[0]),
-            client_addr: format!("127.0.0.1:{}", ports[1]),
-        });
-        let dirs = tempfile::tempdir().expect("a directory");
-        let mut cluster = Self { members: members.collect(), dirs, nodes: Vec::new() };
-        cluster.start_again().await;
-        cluster
-    }
+/// Opens two instances that use this cluster.
+async fn open_shop(cluster: &LockCluster, db: &TestDb) -> Shop {
+    open_shop_with(cluster, db, SESSION_TTL).await
+}
 
-    async fn start_again(&mut self) {
-        for member in &self.members {
-            let data_dir = self.dirs.path().join(member.id.to_string());
-            let config = NodeConfig::member(member.id, &self.members, data_dir).expect("addresses");
-            self.nodes.push(Node::start(config).await.expect("a node starts"));
-        }
-        eventually(SOON, "a leader", async || {
-            self.nodes.iter().find_map(|node| node.service().status().leader)
-        })
-        .await;
-    }
-
-    /// Has it grant tokens that no new cluster reaches during a test.
-    async fn with_high_tokens(self) -> Self {
-        let session = format!("{}/v1/sessions/{}", self.members[0].client_url(), uuid::Uuid::new_v4());
-        let open = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
-        let opened = reqwest::Client::new().put(session).json(&open).send().await.expect("an answer");
-        assert_eq!(opened.status(), 201);
-        self
-    }
-
-    async fn lose_data(&mut self) {
-        self.stop().await;
-        for member in &self.members {
-            std::fs::remove_dir_all(self.dirs.path().join(member.id.to_string())).expect("it had a folder");
-        }
-        self.start_again().await;
-    }
-
-    async fn stop(&mut self) {
-        for node in self.nodes.drain(..) {
-            node.shutdown().await;
-        }
-    }
-
-    /// Two instances that use this cluster.
-    async fn shop(&self, db: &TestDb) -> Shop {
-        self.shop_with(db, SESSION_TTL).await
-    }
-
-    async fn shop_with(&self, db: &TestDb, session_ttl: Duration) -> Shop {
-        Shop::open_with(db, 2, |config| {
-            config.guard.strategy = Strategy::Raft;
-            config.guard.cluster.lock_urls = self.members.iter().map(Member::client_url).collect();
-            config.guard.session_ttl = session_ttl;
-        })
-        .await
-    }
+async fn open_shop_with(cluster: &LockCluster, db: &TestDb, session_ttl: Duration) -> Shop {
+    Shop::open_with(db, 2, |config| {
+        config.guard.strategy = Strategy::Raft;
+        config.guard.cluster.lock_urls = cluster.urls();
+        config.guard.session_ttl = session_ttl;
+    })
+    .await
 }
 
 fn tokens(records: &Value) -> Vec<i64> {
@@ -113,15 +62,18 @@ async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> cra
 
 testkit::for_each_engine! {
     async fn sales_continue_when_the_lock_cluster_has_lost_its_data(db: TestDb) {
-        let mut cluster = Cluster::start(1).await.with_high_tokens().await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(1).await;
+        raise_tokens(&cluster).await;
+        let shop = open_shop(&cluster, &db).await;
         shop.event("e", 10).await;
         let wish = |buyer: &str| cart(buyer, &[("e", 1)]);
         for (at, buyer) in [(0, "ann"), (1, "bob"), (1, "cid")] {
             shop.place(at, buyer, &wish(buyer), Strategy::Raft).await.is(201);
         }
         // While the instances run: each opens its next session above the tokens that it has seen.
-        cluster.lose_data().await;
+        cluster.stop_all().await;
+        cluster.lose_disk(0);
+        cluster.start_all().await;
         for at in 0..2 {
             eventually(SOON, "an instance that gets locks again", async || {
                 (shop.send(at, Method::GET, "/readyz", &[], None).await.status == 200).then_some(())
@@ -132,30 +84,35 @@ testkit::for_each_engine! {
         shop.close().await;
 
         // And with new ones, which know the tokens from the database alone.
-        cluster.lose_data().await;
-        let shop = cluster.shop(&db).await;
+        cluster.stop_all().await;
+        cluster.lose_disk(0);
+        cluster.start_all().await;
+        let shop = open_shop(&cluster, &db).await;
         shop.place(0, "eve", &wish("eve"), Strategy::Raft).await.is(201);
         assert!(tokens(&shop.records("e").await).is_sorted(), "I8");
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn an_instance_that_never_saw_the_newest_token_sells_after_the_lock_data_is_lost(db: TestDb) {
-        let mut cluster = Cluster::start(1).await.with_high_tokens().await;
-        let (survivor, other) = (cluster.shop(&db).await, cluster.shop(&db).await);
+        let mut cluster = LockCluster::start(1).await;
+        raise_tokens(&cluster).await;
+        let (survivor, other) = (open_shop(&cluster, &db).await, open_shop(&cluster, &db).await);
         other.event("e", 10).await;
         other.place(0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft).await.is(201);
         other.close().await;
-        cluster.lose_data().await;
+        cluster.stop_all().await;
+        cluster.lose_disk(0);
+        cluster.start_all().await;
         assert_eq!(outcomes(&survivor.burst("e", 9, Strategy::Raft).await).get("201"), Some(&9));
         assert!(tokens(&survivor.records("e").await).is_sorted(), "I8");
         survivor.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn waiters_leave_the_queue_when_the_event_is_sold_out(db: TestDb) {
-        let mut cluster = Cluster::start(1).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(1).await;
+        let shop = open_shop(&cluster, &db).await;
         shop.event("e", 1).await;
         let (slow, wish) = ([("fault", "inventory.critical-section=delay=2s")], cart("ann", &[("e", 1)]));
         let ann = || shop.send(0, Method::PUT, "/v1/holds/ann", &slow, Some(&wish));
@@ -174,29 +131,29 @@ testkit::for_each_engine! {
             assert!(matches!(sections, Some(1..=4)), "{sections:?} of 30 waiters took the lock");
         }
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn an_instance_that_gets_no_locks_is_not_ready_and_says_why(db: TestDb) {
-        let mut cluster = Cluster::start(1).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(1).await;
+        let shop = open_shop(&cluster, &db).await;
         let ready = async || shop.send(0, Method::GET, "/readyz", &[], None).await;
         ready().await.is(200);
-        cluster.stop().await;
+        cluster.stop_all().await;
         let refused = ready().await;
         refused.is_problem(503, "not-ready");
         let why = refused.body["checks"]["locks"]["detail"].as_str().expect("a reason");
         assert!(why.contains("the lock cluster did not answer"), "{why}");
         assert_eq!(refused.body["checks"]["database"]["ok"], true);
-        cluster.start_again().await;
+        cluster.start_all().await;
         ready().await.is(200);
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn a_burst_over_two_instances_sells_every_ticket_once(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop(&cluster, &db).await;
         for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
             let event = format!("e-{strategy}");
             shop.event(&event, 20).await;
@@ -214,12 +171,12 @@ testkit::for_each_engine! {
         assert_eq!(tokens.len(), 20);
         assert!(tokens.is_sorted(), "I8: {tokens:?}");
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn a_paused_holder_is_refused_by_the_fence_and_by_nothing_else(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop_with(&db, SESSION_TTL_SHORT).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
 
         a_holder_is_paused(&shop, "fenced", Strategy::Raft).await.is_problem(409, "stale-fencing-token");
         let stock = shop.stock("fenced").await;
@@ -235,12 +192,12 @@ testkit::for_each_engine! {
         shop.confirm(0, "unfenced-paused").await.is(200);
         assert_eq!(shop.stock("unfenced").await.oversold, 1, "a lock without a fence is not enough");
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn a_holder_whose_read_is_outdated_by_an_older_one_reads_again(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop_with(&db, SESSION_TTL_SHORT).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
         shop.event("e", 1).await;
         let hold = async |at: usize, buyer: &str, fault: &str| {
             let headers = [("lock-strategy", "raft"), ("fault", fault)];
@@ -266,12 +223,12 @@ testkit::for_each_engine! {
         stock.adds_up();
         assert_eq!((stock.available, stock.held), (0, 1));
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn strategies_that_promise_keep_their_promise_together(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop(&cluster, &db).await;
         let mixed = |at: usize| [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][(at / 3 + at % 2) % 3];
         for round in 0..3 {
             // Every fourth hold is released again and every buyer comes with three requests for a limit of two.
@@ -299,12 +256,12 @@ testkit::for_each_engine! {
             assert_eq!((stock.sold, stock.held), (sold.iter().sum(), 0));
         }
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn carts_over_the_same_events_in_another_order_all_get_their_tickets(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop(&cluster, &db).await;
         shop.event_with(json!({ "id": "a", "capacity": 1000, "max_per_buyer": 2 })).await;
         shop.event("b", 1000).await;
         let replies = join_all((0..60).map(|at| {
@@ -326,12 +283,12 @@ testkit::for_each_engine! {
             shop.stock(event).await.adds_up();
         }
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn stock_that_comes_back_during_a_burst_is_not_lost(db: TestDb) {
-        let mut cluster = Cluster::start(3).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(3).await;
+        let shop = open_shop(&cluster, &db).await;
         shop.event("e", 60).await;
         // A third of the holds is released at once, a third left to its time, a third confirmed.
         let confirmed: usize = join_all((0..60).map(|at| {
@@ -364,16 +321,16 @@ testkit::for_each_engine! {
         let records = shop.records("e").await;
         assert!(tokens(&records).is_sorted(), "I8");
         shop.close().await;
-        cluster.stop().await;
+        cluster.stop_all().await;
     }
 
     async fn giving_back_needs_no_lock_cluster(db: TestDb) {
-        let mut cluster = Cluster::start(1).await;
-        let shop = cluster.shop(&db).await;
+        let mut cluster = LockCluster::start(1).await;
+        let shop = open_shop(&cluster, &db).await;
         shop.event("e", 5).await;
         shop.place(0, "released", &cart("ann", &[("e", 2)]), Strategy::Raft).await.is(201);
         shop.place(0, "expires", &cart_for(1_000, "ann", &[("e", 1)]), Strategy::Raft).await.is(201);
-        cluster.stop().await;
+        cluster.stop_all().await;
 
         shop.release(0, "released").await.is(204);
         eventually(SOON, "the other hold expires", async || {

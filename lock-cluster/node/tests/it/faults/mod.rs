@@ -27,10 +27,10 @@ use lock_client::{ClientConfig, ClusterClient};
 use lock_node::Member;
 use serde_json::json;
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{eventually, lock_members};
 use tokio::process::{Child, Command};
 
-use crate::cluster::members;
+use crate::cluster::founder_flags;
 use raw::SOON;
 
 const ADMIN_TOKEN: &str = "let me in";
@@ -56,17 +56,11 @@ impl Cluster {
         let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_MAX).build().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut cluster =
-            Self { dir, members: members(3), nodes: Vec::new(), frozen: Default::default(), http };
+            Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
         for at in 0..cluster.members.len() {
-            let id = cluster.members[at].id.to_string();
             let mut command = Command::new(env!("CARGO_BIN_EXE_lock-node"));
-            command.args(["--id", &id, "--bootstrap", "--enable-faults", "--data-dir"]);
-            command.arg(cluster.dir().join(&id)).env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
-            for member in &cluster.members {
-                let Member { id, peer_addr, client_addr } = member;
-                command.args(["--member", &format!("{id}={peer_addr},{client_addr}")]);
-            }
-            command.envs(environment(at));
+            command.args(founder_flags(&cluster.members, at, cluster.dir())).arg("--enable-faults");
+            command.env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN).envs(environment(at));
             let log = File::create(cluster.log(at)).unwrap();
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true);
             cluster.nodes.push(command.spawn().unwrap());

@@ -14,10 +14,10 @@ use std::time::Duration;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
 use tempfile::TempDir;
-use testkit::eventually;
+use testkit::{eventually, lock_members};
 use tokio::process::{Child, Command};
 
-use crate::cluster::members;
+use crate::cluster::founder_flags;
 
 /// Longer than anything here takes: three programs and thousands of connections share a machine with other tests.
 const SOON: Duration = Duration::from_secs(40);
@@ -44,7 +44,7 @@ impl Fleet {
 
     fn of(size: usize) -> Self {
         Self {
-            members: members(size),
+            members: lock_members(size),
             dirs: tempfile::tempdir().expect("a temporary directory"),
             nodes: (0..size).map(|_| None).collect(),
             settings: vec![("LOCK_NODE_PEER_SECRET".to_owned(), PEER_SECRET.to_owned())],
@@ -84,7 +84,6 @@ impl Fleet {
     }
 
     fn command(&self, at: usize, flags: &[String]) -> Command {
-        let id = self.members[at].id.to_string();
         let program = env!("CARGO_BIN_EXE_lock-node");
         let mut command = match self.open_files_max {
             None => Command::new(program),
@@ -95,13 +94,10 @@ impl Fleet {
             }
         };
         command
-            .args(["--id", &id, "--bootstrap", "--log-format", "json", "--data-dir"])
-            .arg(self.dir(at))
+            .args(founder_flags(&self.members, at, self.dirs.path()))
+            .args(["--log-format", "json"])
             .args(flags)
             .envs(self.settings.iter().map(|(variable, value)| (variable, value)));
-        for member in &self.members {
-            command.args(["--member", &format!("{}={},{}", member.id, member.peer_addr, member.client_addr)]);
-        }
         command
     }
 

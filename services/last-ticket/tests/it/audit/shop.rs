@@ -5,12 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use guard::{ChargeArgs, GuardArgs};
-use lock_node::{Node, NodeConfig};
 use reqwest::Method;
 use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, ServiceArgs};
-use testkit::{TestDb, eventually, wait_ready};
+use testkit::{LockCluster, TestDb, eventually, wait_ready};
 use ticketing_types::HoldTtlMs;
 use ticketing_types::audit::{AuditReport, Verdict};
 use tokio_util::sync::CancellationToken;
@@ -30,8 +29,7 @@ pub(super) struct QuietShop<'a> {
     door: Door,
     services: Vec<Running>,
     shutdown: CancellationToken,
-    node: Node,
-    _node_dir: tempfile::TempDir,
+    nodes: LockCluster,
 }
 
 impl<'a> QuietShop<'a> {
@@ -92,14 +90,13 @@ impl<'a> QuietShop<'a> {
         for service in self.services {
             service.join().await.unwrap();
         }
-        self.node.shutdown().await;
+        self.nodes.shutdown().await;
     }
 
     async fn start(db: &'a TestDb) -> Self {
-        let (ports, shutdown, node_dir) =
-            (free_ports(), CancellationToken::new(), tempfile::tempdir().unwrap());
-        let node = Node::start(NodeConfig::alone(node_dir.path().join("node"))).await.unwrap();
-        let cluster = LockArgs { lock_urls: vec![node.client_url().to_owned()], lock_token: None };
+        let (ports, shutdown) = (free_ports(), CancellationToken::new());
+        let nodes = LockCluster::start(1).await;
+        let cluster = LockArgs { lock_urls: nodes.urls(), lock_token: None };
         let locks = ChargeArgs { cluster: cluster.clone(), ..defaults() };
         let on = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let url = |port| format!("http://{}", on(port));
@@ -152,15 +149,7 @@ impl<'a> QuietShop<'a> {
         for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
             wait_ready(WITHIN, &url(port)).await;
         }
-        Self {
-            purchases: BTreeMap::new(),
-            db,
-            door: Door::at(&ports),
-            services,
-            shutdown,
-            node,
-            _node_dir: node_dir,
-        }
+        Self { purchases: BTreeMap::new(), db, door: Door::at(&ports), services, shutdown, nodes }
     }
 
     /// Buys, and waits until no driver works on the purchase.
