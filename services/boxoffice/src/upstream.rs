@@ -6,7 +6,6 @@
 //! * A request that was sent may have been executed. Another instance gets it only if it will recognize the copy.
 //!   Otherwise the client learns that the outcome is unknown.
 
-use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -85,6 +84,7 @@ impl Instance {
         request: &Outgoing,
         timeout: Duration,
     ) -> Result<axum::http::Response<Bytes>, NoResponse> {
+        // Lowers the count also if the request is cancelled.
         struct Waiting<'a>(&'a AtomicUsize);
         impl Drop for Waiting<'_> {
             fn drop(&mut self) {
@@ -165,44 +165,57 @@ impl Upstream {
         }
     }
 
-    /// Sends a request to the healthiest instance with the fewest waiting requests, then to the others as long as that is
-    /// safe: always if nothing was sent, and after a lost response only if the request is `repeatable`.
-    ///
-    /// An instance that is down is tried last, not never: the attempt finds out that it is back.
+    /// Sends a client's request to the service, and returns its response.
+    pub(crate) async fn forward(&self, request: Request) -> Result<Response, Problem> {
+        let request = copy(request).await?;
+        // After a lost response, only a request that changes nothing may be sent again.
+        self.send(&request, request.method.is_safe()).await
+    }
+
+    /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing was sent, and
+    /// after a lost response only if the request is `repeatable`.
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
-        let mut instances: Vec<&Instance> = self.instances.iter().collect();
-        let rank = |instance: &&Instance| {
-            Reverse((instance.health(), instance.waiting.load(Relaxed), rand::random::<u8>()))
-        };
-        instances.sort_by_cached_key(rank);
-        let (mut unknown, mut reason) = (None, String::new());
-        while let Some(instance) = instances.pop() {
+        let mut why_not_sent = String::new();
+        let mut why_no_response = None;
+        for instance in self.best_first() {
             match instance.send(request, self.timeout).await {
                 Ok(response) => return Ok(response.map(Body::from)),
-                Err(NoResponse::NotSent(why)) => reason = why,
+                Err(NoResponse::NotSent(why)) => why_not_sent = why,
                 Err(NoResponse::Lost(why)) => {
                     tracing::warn!(url = %instance.url, error = %why, repeatable, "lost the response of an instance");
-                    unknown = Some(why);
+                    why_no_response = Some(why);
                     if !repeatable {
                         break;
                     }
                 }
+                // The client has waited long enough, so no other instance is tried.
                 Err(NoResponse::Timeout) => {
-                    unknown = Some(format!("no response within {} s", self.timeout.as_secs()));
+                    why_no_response = Some(format!("no response within {} s", self.timeout.as_secs()));
                     break;
                 }
             }
         }
         let name = self.name;
         // After one copy was sent, refused connections of other instances do not make the outcome known.
-        Err(match unknown {
+        Err(match why_no_response {
             Some(why) => Problem::busy("outcome-unknown", RETRY_AFTER).detail(format!(
                 "{name} received the request and did not respond ({why}). It may have been executed: send it again \
                  with the same ids"
             )),
             None => Problem::busy(format!("{name}-unavailable"), RETRY_AFTER)
-                .detail(format!("no instance of {name} can be reached, so nothing was done ({reason})")),
+                .detail(format!("no instance of {name} can be reached, so nothing was done ({why_not_sent})")),
         })
+    }
+
+    /// Sorts the instances: the healthiest first, then those with the fewest waiting requests, then at random.
+    ///
+    /// An instance that is down stays in the list, because a request to it finds out that it is back.
+    fn best_first(&self) -> Vec<&Instance> {
+        let mut instances: Vec<&Instance> = self.instances.iter().collect();
+        instances.sort_by_cached_key(|instance| {
+            (instance.health(), instance.waiting.load(Relaxed), rand::random::<u8>())
+        });
+        instances
     }
 }
 

@@ -69,23 +69,21 @@ static ROUTES: &[(Method, &str, Caller)] = &[
 /// Returns the allowed callers of a request to the route with this path.
 pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller {
     let method = if method == Method::HEAD { &Method::GET } else { method };
-    let route = ROUTES.iter().find(|(m, p, ..)| m == method && *p == path);
-    match route {
-        Some((.., Anyone)) if !weakens(headers) => Anyone,
-        _ => Presenter,
-    }
+    let is_open = ROUTES.iter().any(|(m, p, caller)| m == method && *p == path && *caller == Anyone);
+    if is_open && are_harmless(headers) { Anyone } else { Presenter }
 }
 
-/// Whether the headers ask for a fault, for breakpoints, or for a setting that can oversell or charge twice.
-fn weakens(headers: &HeaderMap) -> bool {
-    let all = |name: &str, is_safe: fn(&str) -> bool| {
+/// Whether the headers ask for no fault, no breakpoints, and no setting that can oversell or charge twice.
+fn are_harmless(headers: &HeaderMap) -> bool {
+    // A header may be missing, or be sent several times. A value that cannot be read does not count as safe.
+    let each_value = |name: &str, is_safe: fn(&str) -> bool| {
         headers.get_all(name).iter().all(|value| value.to_str().is_ok_and(is_safe))
     };
-    headers.contains_key(FAULT)
-        || headers.contains_key(BREAKPOINTS)
-        || !all(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::promises))
-        || !all(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::promises))
-        || !all(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
+    !headers.contains_key(FAULT)
+        && !headers.contains_key(BREAKPOINTS)
+        && each_value(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::promises))
+        && each_value(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::promises))
+        && each_value(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ use service_kit::Problem;
 use ticketing_types::EventId;
 use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList};
 
-use super::pass::pass;
 use crate::state::AppState;
 
 /// List events in pages, the newest first.
@@ -25,7 +24,7 @@ use crate::state::AppState;
     )
 )]
 pub(super) async fn list(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.inventory(), request).await
+    state.inventory().forward(request).await
 }
 
 /// Create an event.
@@ -43,7 +42,7 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.inventory(), request).await
+    state.inventory().forward(request).await
 }
 
 /// Show an event with its stock.
@@ -56,7 +55,7 @@ pub(super) async fn create(State(state): State<AppState>, request: Request) -> R
     )
 )]
 pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.inventory(), request).await
+    state.inventory().forward(request).await
 }
 
 /// List the strategies for which the shop has the server or the database.
@@ -65,5 +64,5 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     responses((status = 200, body = StrategyList, description = "The strategies"))
 )]
 pub(super) async fn strategies(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.inventory(), request).await
+    state.inventory().forward(request).await
 }

@@ -9,7 +9,6 @@ mod locks;
 mod log;
 mod openapi;
 mod page;
-mod pass;
 mod presenter;
 mod purchases;
 

@@ -19,6 +19,7 @@ const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec box
 /// Responds 401 to a presenter's request without the token. If there is no token, everyone may do everything.
 pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    // A request without a route continues, and gets 404.
     let is_open = path.is_none_or(|path| caller(request.method(), path, request.headers()) == Caller::Anyone);
     if is_open || token.is_none_or(|token| bearer::shows(request.headers(), &token)) {
         return next.run(request).await;

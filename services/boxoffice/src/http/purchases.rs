@@ -1,17 +1,16 @@
-//! Purchases: describes the public routes of checkout, and passes their requests on. Remembers sales for the page.
+//! Purchases: describes the public routes of checkout, and passes their requests on. Shows each sale on the stage.
 
 use std::time::Duration;
 
 use axum::body::to_bytes;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
-use ticketing_types::{ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
-use super::pass::pass;
 use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
 use crate::upstream;
@@ -56,34 +55,21 @@ pub(super) async fn buy(
     request: Request,
 ) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
-    // Checkout says what is wrong with a body that cannot be read.
-    let cart = extract::parse(&request.body).ok().map(|BuyTickets { items, .. }| items);
-    if let Some(cart) = &cart {
-        stage.admit(cart)?;
+
+    // 1. Apply the rules of the stage. An invalid body is sent as it is, and checkout explains the error.
+    if let Ok(BuyTickets { items: cart, .. }) = extract::parse(&request.body) {
+        stage.admit(&cart)?;
+        add_room_strategies(&mut request.headers, &cart);
     }
-    if !request.headers.contains_key(LOCK_STRATEGY)
-        && let Some((seats, money)) = cart.as_ref().and_then(room_strategies)
-    {
-        request.headers.insert(LOCK_STRATEGY, HeaderValue::from_static(seats.name()));
-        request.headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(money.name()));
-    }
-    // After a lost response, checkout recognizes the copy by its key.
-    let repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
-    let response = state.checkout().send(&request, repeatable).await?;
-    if response.status() != StatusCode::CREATED || response.headers().contains_key(IDEMPOTENT_REPLAYED) {
-        return Ok(response);
-    }
-    let (parts, body) = response.into_parts();
-    let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
-        Problem::busy("outcome-unknown", Duration::from_secs(1)).detail(format!(
-            "the response of checkout was lost ({error}); send the request again with the same key"
-        ))
-    })?;
-    if let Ok(purchase) = serde_json::from_slice(&body) {
-        let key = request.headers.get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
-        stage.show_sale(&purchase, key.and_then(|key| IdempotencyKey::parse(key).ok()).as_ref());
-    }
-    Ok(Response::from_parts(parts, body.into()))
+
+    // 2. Send the request to checkout. It may be sent twice only with a key, by which checkout recognizes the copy.
+    let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
+    let response = state.checkout().send(&request, is_repeatable).await?;
+
+    // 3. Show a new sale on the pages. The stored answer to a retry is not a new sale.
+    let is_new_sale =
+        response.status() == StatusCode::CREATED && !response.headers().contains_key(IDEMPOTENT_REPLAYED);
+    if is_new_sale { show_sale(&stage, &request.headers, response).await } else { Ok(response) }
 }
 
 /// Show a purchase.
@@ -96,7 +82,7 @@ pub(super) async fn buy(
     )
 )]
 pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.checkout(), request).await
+    state.checkout().forward(request).await
 }
 
 /// Cancel a purchase.
@@ -113,5 +99,35 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    pass(state.checkout(), request).await
+    state.checkout().forward(request).await
+}
+
+/// Adds the strategies that the id of a room names, unless the buyer has chosen a strategy for the seats.
+fn add_room_strategies(headers: &mut HeaderMap, cart: &Cart) {
+    if !headers.contains_key(LOCK_STRATEGY)
+        && let Some((seats, money)) = room_strategies(cart)
+    {
+        headers.insert(LOCK_STRATEGY, HeaderValue::from_static(seats.name()));
+        headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(money.name()));
+    }
+}
+
+/// Gives the purchase in checkout's response to the stage. Returns the same response, for the buyer.
+async fn show_sale(
+    stage: &Stage,
+    request_headers: &HeaderMap,
+    response: Response,
+) -> Result<Response, Problem> {
+    let (parts, body) = response.into_parts();
+    let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
+        Problem::busy("outcome-unknown", Duration::from_secs(1)).detail(format!(
+            "the response of checkout was lost ({error}); send the request again with the same key"
+        ))
+    })?;
+    if let Ok(purchase) = serde_json::from_slice(&body) {
+        let key = request_headers.get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
+        let key = key.and_then(|key| IdempotencyKey::parse(key).ok());
+        stage.show_sale(&purchase, key.as_ref());
+    }
+    Ok(Response::from_parts(parts, body.into()))
 }

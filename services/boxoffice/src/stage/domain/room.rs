@@ -75,12 +75,11 @@ impl Tally {
     }
 }
 
-/// Returns how seats and money are protected if the buyer does not say. `None` leaves both to checkout.
+/// Returns how a cart of rooms protects seats and money if the buyer does not say. `None` leaves both to checkout.
 pub(crate) fn strategies(cart: &Cart) -> Option<(Strategy, ChargeStrategy)> {
-    let mut named = cart.lines().iter().map(|line| strategy(&line.event_id));
-    let seats = named.next()??;
-    // One strategy protects the whole cart. So every event in it must have been opened with this one.
-    if named.any(|other| other != Some(seats)) {
+    let seats = strategy(&cart.lines().first()?.event_id)?;
+    // One strategy protects the whole cart. So every event in it must be a room with this strategy.
+    if cart.lines().iter().any(|line| strategy(&line.event_id) != Some(seats)) {
         return None;
     }
     // A buyer's keys are shared by all events, so a room must not weaken their protection.
