@@ -1,7 +1,7 @@
 //! [`Pool`]: connections that are lent to one caller after the other.
 //!
 //! The pool of sqlx sends a ping for each connection that is returned, which costs a round trip for each query. This pool
-//! keeps a connection whose last work succeeded, and closes all others. `docs/performance.md` compares the two.
+//! keeps a connection whose last work succeeded, and closes all others. Decision 0026 compares the two.
 //!
 //! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is lent: after a
 //! statement that commits, the same error would be an unknown outcome.
