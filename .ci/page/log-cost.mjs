@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { shows, withShop } from "./browser.mjs";
 
 const BUYERS = 16;
-const PAIRS = 10;
+const PAIRS = Number(process.env.PAIRS ?? 10);
 const ROUND_MS = 4000;
 /** Loading or leaving the page is not measured. */
 const SETTLE_MS = 1500;
