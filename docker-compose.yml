@@ -10,6 +10,8 @@
 #   docker compose --profile "*" down -v         deletes everything, data included
 #
 # docs/compose.md explains the rest, and the profiles `rivals` and `observability`.
+#
+# No container has `cpu_shares`: a larger share for inventory and PostgreSQL hides the race (decision 0027).
 name: last-ticket
 
 x-program: &program
