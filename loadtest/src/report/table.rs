@@ -121,6 +121,7 @@ fn ratios(strategies: &[StrategyReport]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::text::WIDTH;
 
     fn report(name: Strategy, purchases_per_s: f64) -> StrategyReport {
         let reason =
