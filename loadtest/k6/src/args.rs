@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
 
-use crate::options::parse_duration;
+use crate::field::parse_duration;
 
 /// A script, and the flags that replace its options.
 #[derive(Debug, Clone, clap::Parser)]

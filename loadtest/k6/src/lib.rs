@@ -4,37 +4,48 @@
 //! The thread passes each request to its goose user, and sleeps until the response is there. Executors, metrics and
 //! thresholds are implemented here: goose has one plan for all users, and no custom metrics.
 //!
-//! | module | what it does |
-//! |---|---|
-//! | `life_cycle` | init, `setup`, the scenarios, `teardown`, the summary: start reading here |
-//! | `options`, `schedule` | read the options, and compute which VU works when |
-//! | `executor`, `arrivals` | run the iterations |
-//! | `test`, `vu` | the state that all threads share, and the state of one VU |
-//! | `script`, `sources`, `event_loop` | load and call the JavaScript |
-//! | `api` | the modules and globals that a script uses |
-//! | `http` | redirects, cookies, and the goose users |
-//! | `metrics`, `threshold`, `summary` | count, judge and report |
-//! | `monitor` | the progress bar, and what stops a test early |
+//! A module uses only those that come after it in this list:
+//!
+//! | layer | modules | what they do |
+//! |---|---|---|
+//! | the test | `life_cycle` | init, `setup`, the scenarios, `teardown`, the summary: start reading here |
+//! | its threads | `scenarios`, `arrivals`, `executor` | start the VUs, and run their iterations |
+//! | | `attack`, `monitor` | run the goose users; show the progress, and stop a test early |
+//! | JavaScript | `script`, `event_loop` | load and call the script |
+//! | | `api`, `summary` | the modules and globals that a script uses; the report, which a script can change |
+//! | one VU | `vu`, `events`, `transfer` | its state, its pending work, and a request with its redirects |
+//! | shared state | `test` | what all threads share |
+//! | | `load`, `pool`, `http` | the running scenarios, their free VUs, and the queues to the goose users |
+//! | the plan | `schedule` | computes which VU works when |
+//! | | `options`, `threshold`, `args`, `field` | read the options, the thresholds and the flags |
+//! | basics | `metrics`, `sources`, [`condition`], `failure`, `limits` | samples, files, comparisons, errors, limits |
 
 mod api;
 mod args;
 mod arrivals;
+mod attack;
 pub mod condition;
 mod event_loop;
+mod events;
 mod executor;
 mod failure;
+mod field;
 mod http;
 mod life_cycle;
 mod limits;
+mod load;
 mod metrics;
 mod monitor;
 mod options;
+mod pool;
+mod scenarios;
 mod schedule;
 mod script;
 mod sources;
 mod summary;
 mod test;
 mod threshold;
+mod transfer;
 mod vu;
 
 use std::sync::Arc;
@@ -43,17 +54,7 @@ use std::sync::atomic::AtomicBool;
 pub use args::RunArgs;
 pub use failure::{Exit, Failure};
 pub use http::{Hook, Request};
-
-/// The result of a test.
-#[derive(Debug, Default)]
-pub struct Outcome {
-    /// Why the test did not pass.
-    pub failure: Option<Failure>,
-    /// The text for the standard output: the summary, or what `handleSummary` returned for it.
-    pub summary: String,
-    /// Iterations that threw an exception or were interrupted.
-    pub broken_iterations: u64,
-}
+pub use life_cycle::Outcome;
 
 /// Runs a script, and blocks until it has ended. Setting `interrupted` stops it as Ctrl-C stops k6.
 pub fn run(args: RunArgs, hook: Option<Arc<dyn Hook>>, interrupted: &AtomicBool) -> Outcome {

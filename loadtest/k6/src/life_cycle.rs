@@ -8,13 +8,26 @@ use std::time::{Duration, Instant};
 
 use rquickjs::{Function, Value};
 
+use crate::failure::{Exit, Failure};
+use crate::field::Field;
 use crate::metrics::BuiltIn;
-use crate::options::{Executor, Options};
+use crate::options::{self, Executor, Options};
 use crate::schedule::{self, Assignment};
 use crate::script::{self, Script};
 use crate::test::{self, Test};
 use crate::vu::{OnStop, Vu};
-use crate::{Exit, Failure, Outcome, api, executor, http, limits, monitor, summary};
+use crate::{api, attack, limits, monitor, scenarios, summary};
+
+/// The result of a test.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// Why the test did not pass.
+    pub failure: Option<Failure>,
+    /// The text for the standard output: the summary, or what `handleSummary` returned for it.
+    pub summary: String,
+    /// Iterations that threw an exception or were interrupted.
+    pub broken_iterations: u64,
+}
 
 pub(crate) fn run(test: &Arc<Test>) -> Result<Outcome, Failure> {
     let options = script::load(Vu::new(test, 0, OnStop::Interrupt), read_options)?;
@@ -23,7 +36,7 @@ pub(crate) fn run(test: &Arc<Test>) -> Result<Outcome, Failure> {
     let vus_max = count_vus(test, vus.len())?;
     monitor::describe(test, vus_max);
 
-    let (users, goose) = http::start_goose(test, vus_max)?;
+    let (users, goose) = attack::start_goose(test, vus_max)?;
     let users = test.users.get_or_init(|| users);
     run_phases(test, vus);
     test.took.get_or_init(|| test.elapsed());
@@ -61,7 +74,9 @@ fn read_options(script: &Script) -> Result<Options, Failure> {
     let exported = serde_json::from_str(json.as_deref().unwrap_or("{}")).map_err(|_| {
         Exit::Options.because(format!("{}: `options` must be an object", test.sources.locate(&["options"])))
     })?;
-    Options::read(test, exported, &functions)
+    let warn = |message| test.warn(message);
+    let root = Field::root(options::merge(exported, &test.env, &test.args), &test.sources, &warn);
+    Options::read(root, &functions, &test.args, &mut test.metrics.lock())
 }
 
 /// Returns the planned VUs plus those that arrival rates may add.
@@ -90,16 +105,16 @@ fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
     let options = test.options();
     let stop = |failure| test.stop(failure);
     let mut threads = Vec::new();
-    let started = executor::start_vus(test, vus, &mut threads).and_then(|()| {
+    let started = scenarios::start_vus(test, vus, &mut threads).and_then(|()| {
         test.began.get_or_init(Instant::now);
         test.record(&[(BuiltIn::DataSent, 0.0), (BuiltIn::DataReceived, 0.0)], None);
         let data = options.setup.map(|timeout| setup(test, timeout)).transpose()?;
-        executor::start_scenarios(test, data.flatten(), &mut threads)
+        scenarios::start(test, data.flatten(), &mut threads)
     });
     started.unwrap_or_else(stop);
     test::join_all(threads).unwrap_or_else(stop);
     let Some(load) = test.load.get() else { return };
-    load.finish(test).unwrap_or_else(stop);
+    scenarios::finish(test, load).unwrap_or_else(stop);
     if let Some(Err(failure)) = options.teardown.map(|timeout| teardown(test, timeout, load.data.as_deref()))
     {
         if test.check().is_err_and(|first| first.message != failure.message) {

@@ -5,9 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
-
-use crate::Exit;
+use crate::failure::Exit;
 use crate::metrics::BuiltIn;
 use crate::test::Test;
 
@@ -16,16 +14,6 @@ const TICK: Duration = Duration::from_millis(50);
 const THRESHOLDS_EVERY_S: u64 = 2;
 /// Seconds between two lines of progress if there is no terminal.
 const LOG_EVERY_S: u64 = 10;
-
-pub(crate) fn bar(is_quiet: bool) -> ProgressBar {
-    let style =
-        ProgressStyle::with_template("[{bar:24}] {pos:>3}% {elapsed} {wide_msg}").expect("a valid template");
-    if is_quiet {
-        ProgressBar::hidden()
-    } else {
-        kit_output::progress_bar(Some(100)).with_style(style.progress_chars("=>-"))
-    }
-}
 
 pub(crate) fn describe(test: &Test, vus_max: usize) {
     if test.args.quiet {
@@ -89,7 +77,8 @@ fn each_second(test: &Test, second: u64) {
 
 fn show_progress(test: &Test) {
     if let Some(load) = test.load.get() {
-        let sum: f64 = (0..load.scenarios.len()).map(|index| load.progress(test, index)).sum();
+        let planned = &test.options().scenarios;
+        let sum: f64 = (0..load.scenarios.len()).map(|index| load.progress(planned, index)).sum();
         test.bar.set_position((100.0 * sum / load.scenarios.len() as f64) as u64);
     }
     let counts = &test.counts;

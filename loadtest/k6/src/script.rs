@@ -6,8 +6,9 @@ use std::time::Instant;
 use rquickjs::loader::{ImportAttributes, Loader, Resolver};
 use rquickjs::{Coerced, Context, Ctx, Exception, Function, Module, Object, Runtime, Value};
 
+use crate::failure::{Exit, Failure};
 use crate::vu::Vu;
-use crate::{Exit, Failure, api, event_loop, limits, sources};
+use crate::{api, event_loop, limits, sources};
 
 /// A script whose init code has run.
 pub(crate) struct Script<'js> {

@@ -9,15 +9,17 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
 
-use crate::executor::Load;
-use crate::http::Users;
+use crate::args::{self, RunArgs};
+use crate::failure::{Exit, Failure};
+use crate::http::{Hook, Users};
+use crate::limits;
+use crate::load::Load;
 use crate::metrics::{BuiltIn, Metrics};
 use crate::options::Options;
 use crate::sources::Sources;
-use crate::{Exit, Failure, Hook, RunArgs, args, limits};
 
 pub(crate) struct Test {
     pub(crate) args: RunArgs,
@@ -60,7 +62,7 @@ impl Test {
         Self {
             env: inherited.chain(args::pairs(&args.env)).collect(),
             sources: Sources::new(&args.script),
-            bar: crate::monitor::bar(args.quiet),
+            bar: progress_bar(args.quiet),
             args,
             hook,
             metrics: Mutex::new(Metrics::new()),
@@ -120,6 +122,19 @@ impl Test {
         self.stopped.get().cloned().map_or(Ok(()), Err)
     }
 
+    /// Waits until the scenarios start.
+    pub(crate) fn wait_for_start(&self) -> Result<&Load, Failure> {
+        loop {
+            // A start counts also if a stop has followed it: VUs may already wait for their dispatcher.
+            let running = self.check();
+            if let Some(load) = self.load.get() {
+                return Ok(load);
+            }
+            running?;
+            thread::park();
+        }
+    }
+
     pub(crate) fn sleep_until(&self, time: Instant) -> Result<(), Failure> {
         loop {
             self.check()?;
@@ -162,4 +177,14 @@ pub(crate) fn join<T>(thread: Worker<T>) -> Result<T, Failure> {
 pub(crate) fn join_all(threads: Vec<Worker>) -> Result<(), Failure> {
     let results: Vec<_> = threads.into_iter().map(join).collect();
     results.into_iter().collect()
+}
+
+fn progress_bar(is_quiet: bool) -> ProgressBar {
+    let style =
+        ProgressStyle::with_template("[{bar:24}] {pos:>3}% {elapsed} {wide_msg}").expect("a valid template");
+    if is_quiet {
+        ProgressBar::hidden()
+    } else {
+        kit_output::progress_bar(Some(100)).with_style(style.progress_chars("=>-"))
+    }
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::Failure;
+use crate::args::RunArgs;
 use crate::condition::{self, Operator};
+use crate::failure::Failure;
+use crate::field::Field;
 use crate::metrics::{Id, Kind, Metrics, Stat};
-use crate::options::Field;
-use crate::test::Test;
 
 /// The HTTP client does not report these times.
 const UNSUPPORTED_METRICS: [&str; 2] = ["http_req_sending", "http_req_tls_handshaking"];
@@ -38,14 +38,17 @@ pub(crate) struct Verdict<'a> {
 }
 
 /// Reads the thresholds, and creates the series that they select.
-pub(crate) fn read_all(test: &Test, options: &mut Field) -> Result<Vec<Threshold>, Failure> {
+pub(crate) fn read_all(
+    options: &mut Field,
+    args: &RunArgs,
+    metrics: &mut Metrics,
+) -> Result<Vec<Threshold>, Failure> {
     let system_tags = options.take("systemTags", Field::items)?;
-    let selectors = options.take("thresholds", Field::members)?.filter(|_| !test.args.no_thresholds);
-    let mut metrics = test.metrics.lock();
+    let selectors = options.take("thresholds", Field::members)?.filter(|_| !args.no_thresholds);
     let mut thresholds = Vec::new();
     for selector in selectors.unwrap_or_default() {
-        let (metric, series) = select(&mut metrics, selector.name(), system_tags.as_deref())
-            .map_err(|why| selector.invalid(why))?;
+        let (metric, series) =
+            select(metrics, selector.name(), system_tags.as_deref()).map_err(|why| selector.invalid(why))?;
         for rule in selector.items()? {
             thresholds.push(Threshold::read(rule, metric, series, metrics.all[metric].kind)?);
         }

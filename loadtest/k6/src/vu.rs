@@ -12,11 +12,12 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use rquickjs::{Object, Persistent};
 
-use crate::event_loop::Events;
+use crate::events::Events;
+use crate::failure::Failure;
 use crate::http::{Expected, Jar};
+use crate::limits;
 use crate::metrics::{BuiltIn, Metrics, Tags};
 use crate::test::Test;
-use crate::{Failure, limits};
 
 /// The engine polls after 10,000 jumps and calls. A thread with few polls has only waited for a processor.
 const BUSY_POLLS_MIN: u64 = 100;

@@ -13,8 +13,9 @@ use rquickjs::{
     ArrayBuffer, Coerced, Ctx, Error, Exception, Function, IntoJs, Object, Result, TypedArray, Value,
 };
 
+use crate::failure::Exit;
+use crate::limits;
 use crate::vu::{Interrupted, Vu};
-use crate::{Exit, limits};
 
 pub(crate) struct Call<'js> {
     pub(crate) vu: Rc<Vu>,

@@ -6,8 +6,8 @@ use std::time::UNIX_EPOCH;
 use rquickjs::{Object, Result, Value};
 
 use super::call::{Call, Functions, tag};
-use crate::Exit;
-use crate::executor::Load;
+use crate::failure::Exit;
+use crate::load::Load;
 use crate::metrics::ms;
 use crate::options::Scenario;
 use crate::vu::{Iteration, Vu};
@@ -40,7 +40,7 @@ const SCENARIO: &Functions = &[
     }),
     ("progress", |call| {
         let (iteration, load) = running(call)?;
-        call.give(load.progress(&call.vu.test, iteration.scenario))
+        call.give(load.progress(&call.vu.test.options().scenarios, iteration.scenario))
     }),
 ];
 

@@ -1,24 +1,15 @@
 //! What a script can use without an import: `__ENV`, `__VU`, `console`, `open`, timers and `crypto`.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use rand::RngExt as _;
-use rquickjs::{Ctx, Object, Persistent, Result, Value};
+use rquickjs::{Ctx, Object, Result, Value};
 
 use super::call::{Call, Functions, places, text, to_json};
-use super::{BuiltIn, crypto};
-use crate::event_loop::Timer;
+use super::{crypto, modules, timers};
 use crate::sources;
 use crate::test::Test;
 use crate::vu::Vu;
-
-pub(super) const TIMERS: &Functions = &[
-    ("setTimeout", |call| set_timer(call, false)),
-    ("setInterval", |call| set_timer(call, true)),
-    ("clearTimeout", clear_timer),
-    ("clearInterval", clear_timer),
-];
 
 const CONSOLE: &Functions = &[
     ("log", |call| log(call, "INFO")),
@@ -36,8 +27,8 @@ pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
     globals.set("global", globals.clone())?;
     globals.set("console", call.object(CONSOLE)?)?;
     globals.set("crypto", crypto::global(&call)?)?;
-    call.add_functions(&globals, TIMERS)?;
-    call.add_functions(&globals, &[("open", open), ("require", require)])?;
+    call.add_functions(&globals, timers::TIMERS)?;
+    call.add_functions(&globals, &[("open", open), ("require", modules::require)])?;
     // The engine takes its seed from the clock, so two VUs could draw the same numbers.
     let random: &Functions = &[("random", |call| call.give(call.vu.random.borrow_mut().random::<f64>()))];
     call.add_functions(&globals.get("Math")?, random)
@@ -81,31 +72,4 @@ fn open<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     } else {
         call.give(&*String::from_utf8_lossy(&content))
     }
-}
-
-fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    call.only_in_init("require()")?;
-    let name = call.text(0)?;
-    match super::find(&name) {
-        Some(BuiltIn::Native(build)) => call.give(build(call)?),
-        _ => Err(call.unsupported(format!("`require('{name}')`"))),
-    }
-}
-
-fn set_timer<'js>(call: &Call<'js>, repeats: bool) -> Result<Value<'js>> {
-    call.check_room_for_event()?;
-    let callback = call.arg(0).into_function().ok_or_else(|| call.error("a timer needs a function"))?;
-    let timer = Timer {
-        callback: Persistent::save(&call.ctx, callback),
-        arguments: Persistent::save(&call.ctx, call.args.get(2..).unwrap_or_default().to_vec()),
-        delay: call.time(1, Duration::from_millis(1))?,
-        repeats,
-    };
-    call.give(call.vu.events.borrow_mut().set_timer(timer))
-}
-
-fn clear_timer<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let id = call.number(0)? as u32;
-    call.vu.events.borrow_mut().clear_timer(id);
-    call.give(())
 }

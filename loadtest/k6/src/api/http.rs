@@ -6,8 +6,9 @@ use rquickjs::{Array, Object, Persistent, Result, Value};
 
 use super::call::{Call, members, text};
 use super::{body, cookies, params, response};
-use crate::event_loop::AsyncRequest;
-use crate::http::{Jar, Params, Transfer};
+use crate::events::AsyncRequest;
+use crate::http::Jar;
+use crate::transfer::{Params, Transfer};
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
@@ -41,15 +42,19 @@ fn three_from<'js>(call: &Call<'js>, first: usize) -> [Value<'js>; 3] {
 }
 
 fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Value<'js>> {
-    let mut transfer =
-        Transfer::start(&call.vu, Params { is_blocking: true, ..params::read(call, method, args)? });
-    call.vu.wait(None, || transfer.advance(&call.vu))?;
+    let mut transfer = Transfer::start(
+        &call.vu.test,
+        call.vu.id,
+        Params { is_blocking: true, ..params::read(call, method, args)? },
+    );
+    call.vu.wait(None, || transfer.advance(&call.vu.test))?;
     response(call, transfer)
 }
 
 fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.check_room_for_event()?;
-    let transfer = Transfer::start(&call.vu, params::read(call, &call.text(0)?, three_from(call, 1))?);
+    let transfer =
+        Transfer::start(&call.vu.test, call.vu.id, params::read(call, &call.text(0)?, three_from(call, 1))?);
     let (promise, resolve, reject) = call.ctx.promise()?;
     let [resolve, reject] = [resolve, reject].map(|function| Persistent::save(&call.ctx, function));
     call.vu.events.borrow_mut().requests.push(AsyncRequest { transfer, resolve, reject });
@@ -79,10 +84,10 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
             open.len() < options.batch && to_host.count() < options.batch_per_host
         };
         match queue.iter().position(|(_, params)| has_room(&params.url)).and_then(|at| queue.remove(at)) {
-            Some((key, params)) => open.push((key, Transfer::start(vu, params))),
+            Some((key, params)) => open.push((key, Transfer::start(&vu.test, vu.id, params))),
             None => vu.wait(None, || {
                 let before = ended.len();
-                ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(vu)));
+                ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
                 ended.len() > before
             })?,
         }

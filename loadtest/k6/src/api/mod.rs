@@ -2,6 +2,8 @@
 //!
 //! They are written in Rust, because each VU would compile and store its own copy of JavaScript. A function of k6 that is
 //! not implemented exists too, and stops the test with its file and line.
+//!
+//! `globals` uses `modules`, which lists the modules of k6. All of them use `call`.
 
 mod body;
 mod call;
@@ -13,76 +15,12 @@ mod globals;
 mod http;
 mod k6;
 mod metrics;
+mod modules;
 mod params;
 mod response;
-
-use std::rc::Rc;
-
-use rquickjs::{Ctx, Module, Object, Result};
+mod timers;
 
 pub(crate) use self::call::{Call, bytes, places, to_json};
 pub(crate) use self::globals::{install_globals, set_env};
+pub(crate) use self::modules::{declare_module, is_built_in};
 pub(crate) use self::response::response;
-use crate::summary::text;
-use crate::vu::Vu;
-
-enum BuiltIn {
-    /// Builds the object with the exports.
-    Native(for<'js> fn(&Call<'js>) -> Result<Object<'js>>),
-    Source(&'static str),
-}
-
-fn find(name: &str) -> Option<BuiltIn> {
-    // Any version of a library gets the same functions.
-    let library = name.strip_prefix("https://jslib.k6.io/").and_then(|path| path.split('/').next());
-    Some(BuiltIn::Native(match (name, library) {
-        ("k6", _) => k6::module,
-        ("k6/crypto", _) => crypto::module,
-        ("k6/data", _) => data::module,
-        ("k6/encoding", _) => crypto::encoding,
-        ("k6/execution", _) => execution::module,
-        ("k6/http", _) => http::module,
-        ("k6/metrics", _) => metrics::module,
-        ("k6/timers", _) => |call| call.object(globals::TIMERS),
-        (_, Some("k6-summary")) => summary,
-        (_, Some("k6-utils")) => return Some(BuiltIn::Source(include_str!("utils.js"))),
-        _ => return None,
-    }))
-}
-
-pub(crate) fn is_built_in(name: &str) -> bool {
-    find(name).is_some()
-}
-
-/// Declares a built-in module. Its default export has all named exports as members.
-pub(crate) fn declare_module<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>, name: &str) -> Result<Option<Module<'js>>> {
-    let exports = match find(name) {
-        None => return Ok(None),
-        Some(BuiltIn::Source(source)) => return Module::declare(ctx.clone(), name, source).map(Some),
-        Some(BuiltIn::Native(build)) => build(&Call::new(vu, ctx))?,
-    };
-    let names = exports.keys().collect::<Result<Vec<String>>>()?.join(",");
-    let source = format!("export default import.meta.api; export const {{ {names} }} = import.meta.api;");
-    let module = Module::declare(ctx.clone(), name, source)?;
-    module.meta()?.set("api", exports)?;
-    Ok(Some(module))
-}
-
-fn summary<'js>(call: &Call<'js>) -> Result<Object<'js>> {
-    call.object(&[
-        ("textSummary", |call| {
-            let (mut data, options) = (call.json(0)?, call.json(1)?);
-            for name in ["summaryTrendStats", "summaryTimeUnit"] {
-                if let (Some(old), Some(new)) =
-                    (data.pointer_mut(&format!("/options/{name}")), options.get(name))
-                {
-                    old.clone_from(new);
-                }
-            }
-            call.give(text::plain(&data, options["indent"].as_str().unwrap_or(" ")))
-        }),
-        ("jUnit", |call| {
-            call.give(text::junit(&call.json(0)?, call.json(1)?["name"].as_str().unwrap_or("k6 thresholds")))
-        }),
-    ])
-}

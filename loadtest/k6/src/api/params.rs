@@ -8,8 +8,9 @@ use rquickjs::{Coerced, Object, Result, Value};
 
 use super::call::{Call, given, is_truthy, members, tags, text};
 use super::{body, cookies, response};
-use crate::http::{BodyType, Cookie, Expected, NoResponse, Params};
-use crate::options::parse_duration;
+use crate::field::parse_duration;
+use crate::http::{Expected, NoResponse};
+use crate::transfer::{BodyType, Cookie, Params};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -12,8 +12,9 @@ use rquickjs::{Function, Null, Object, Persistent, Result, Value};
 
 use super::call::{Call, bytes, given};
 use super::cookies;
-use crate::http::{BodyType, Reply, Transfer};
+use crate::http::Reply;
 use crate::metrics::ms;
+use crate::transfer::{BodyType, Transfer};
 
 /// The hidden member with the result of `json()`. Scripts often call it once per check.
 const PARSED: &str = "__json";

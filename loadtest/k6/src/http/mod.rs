@@ -1,59 +1,13 @@
 //! The requests of a script, without the JavaScript.
 //!
-//! A [`Transfer`] lives on the thread of its VU, and handles cookies, redirects and metrics. It passes each single request
-//! to the VU's goose user ([`Users`]), which sends it and returns a [`Reply`].
+//! A VU passes each single [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`]. `transfer` is
+//! the side of the VU, and `attack` the side of goose.
 
 mod reply;
-mod transfer;
+mod request;
 mod users;
 
-use std::cell::RefCell;
-use std::ops::RangeInclusive;
-use std::rc::Rc;
-use std::sync::Arc;
-
-use bytes::Bytes;
-use reqwest::header::HeaderMap;
-use reqwest::{Method, Url};
-
-pub(crate) use self::reply::{NoResponse, Reply};
-pub(crate) use self::transfer::{BodyType, Cookie, Params, Transfer};
-pub(crate) use self::users::{Users, start_goose};
-
-pub(crate) type Jar = Rc<RefCell<cookie_store::CookieStore>>;
-
-/// The statuses that do not count in `http_req_failed`.
-pub(crate) type Expected = Arc<[RangeInclusive<u16>]>;
-
-/// A request as it is sent.
-#[derive(Debug, Clone)]
-#[expect(missing_docs, reason = "the parts of a request")]
-pub struct Request {
-    pub method: Method,
-    pub url: Url,
-    pub headers: HeaderMap,
-    pub body: Bytes,
-}
-
-/// Lets the caller of [`run`](crate::run) see the requests of a script, and add to them.
-pub trait Hook: Send + Sync {
-    /// Is called before a request is sent.
-    fn before(&self, request: &mut Request);
-    /// Is called with the status of the response, or with 0 if there was none.
-    fn after(&self, request: &Request, status: u16);
-    /// Whether [`Hook::after_body`] needs the body of this request's response, also if the script discards it.
-    fn reads_body(&self, _request: &Request) -> bool {
-        false
-    }
-    /// Is called after [`Hook::after`] with the body as it has arrived, if [`Hook::reads_body`] says so.
-    fn after_body(&self, _request: &Request, _status: u16, _body: &[u8]) {}
-}
-
-fn is_expected(expected: &Expected, status: u16) -> bool {
-    expected.iter().any(|range| range.contains(&status))
-}
-
-/// Returns the bytes of the headers in HTTP/1.1, with the empty line after them.
-fn size_of_headers(headers: &HeaderMap) -> usize {
-    headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len()).sum::<usize>() + 2
-}
+pub(crate) use self::reply::{NoResponse, Reply, note_connection};
+pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
+pub use self::request::{Hook, Request};
+pub(crate) use self::users::{Caller, Job, Queue, Users};

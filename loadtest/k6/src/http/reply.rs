@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use reqwest::header::{CONTENT_ENCODING, HeaderMap};
 use reqwest::{Response, Version};
 
+use super::request::size_of_headers;
 use crate::limits;
 
 tokio::task_local! {
@@ -38,14 +39,14 @@ pub(crate) struct NoResponse {
 }
 
 /// Is called by the HTTP client with each new connection. k6 does not count the time until then as part of a request.
-pub(super) fn note_connection<T>(connection: T) -> T {
+pub(crate) fn note_connection<T>(connection: T) -> T {
     // If the request has meanwhile got an idle connection, this runs in another task.
     let _ = CONNECTED.try_with(|time| time.set(Instant::now()));
     connection
 }
 
 impl Reply {
-    pub(super) async fn receive(
+    pub(crate) async fn receive(
         send: impl Future<Output = Result<Response, NoResponse>>,
         keeps_body: bool,
     ) -> Self {
@@ -101,7 +102,7 @@ impl Reply {
         let mut reply = Self {
             status: status.as_u16(),
             proto: if response.version() == Version::HTTP_10 { "HTTP/1.0" } else { "HTTP/1.1" },
-            size: status_line + super::size_of_headers(response.headers()),
+            size: status_line + size_of_headers(response.headers()),
             headers: std::mem::take(response.headers_mut()),
             remote: response.remote_addr(),
             ..Self::default()

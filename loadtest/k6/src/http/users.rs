@@ -1,38 +1,18 @@
-//! The goose attack of a test: one goose user for each VU.
-//!
-//! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request` can send only
-//! one request at a time. So those of `http.batch` and `http.asyncRequest` use the user's client, and are then reported
-//! to goose as custom requests.
+//! [`Users`]: the queues through which the VUs pass their requests to the goose users.
 
 use std::collections::HashSet;
-use std::pin::pin;
-use std::sync::Arc;
-use std::thread::{self, Thread};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
-use goose::client::GooseClientBuilder;
-use goose::config::GooseConfiguration;
-use goose::goose::GooseResponse;
-use goose::prelude::*;
 use parking_lot::Mutex;
-use reqwest::{Client, Method, RequestBuilder};
-use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot};
-use tower::util::MapResponseLayer;
 
-use super::{Expected, NoResponse, Reply, is_expected, reply};
-use crate::options::HttpOptions;
-use crate::test::{self, Test, Worker};
-use crate::{Exit, Failure, limits};
-
-/// The methods that `GooseUser::request` accepts.
-const METHODS: [Method; 6] =
-    [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::HEAD];
+use super::reply::Reply;
+use super::request::Expected;
+use crate::limits;
 
 /// `None` ends the user. The queue is as long as the open requests of one VU, which have their own limits.
-type Queue = mpsc::UnboundedSender<Option<Box<Job>>>;
+pub(crate) type Queue = mpsc::UnboundedSender<Option<Box<Job>>>;
 
 pub(crate) struct Users {
     queues: Vec<Queue>,
@@ -43,52 +23,28 @@ pub(crate) struct Users {
 }
 
 /// One request for a goose user.
-pub(super) struct Job {
-    pub(super) request: reqwest::Request,
-    pub(super) keeps_body: bool,
+pub(crate) struct Job {
+    pub(crate) request: reqwest::Request,
+    pub(crate) keeps_body: bool,
     /// Whether the VU waits for this request alone.
-    pub(super) is_blocking: bool,
-    pub(super) not_before: Option<Instant>,
+    pub(crate) is_blocking: bool,
+    pub(crate) not_before: Option<Instant>,
     /// The name in goose's report, if it writes one.
-    pub(super) name: Option<String>,
-    pub(super) expected: Option<Expected>,
-    pub(super) caller: Caller,
+    pub(crate) name: Option<String>,
+    pub(crate) expected: Option<Expected>,
+    pub(crate) caller: Caller,
 }
 
 /// The VU that waits for a reply. If it drops the receiver, the request is cancelled.
-pub(super) struct Caller(pub(super) oneshot::Sender<Reply>, pub(super) Thread);
-
-/// Starts goose on separate threads, and waits until all users are ready.
-pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Worker), Failure> {
-    let failed = |why: String| Exit::Other.because(format!("goose: {why}"));
-    let client = client(&test.options().http).map_err(|error| failed(error.to_string()))?;
-    let (ready, queues) = std::sync::mpsc::channel();
-    let transaction = Transaction::new(Arc::new(move |user| {
-        // goose would log each failed request a second time.
-        log::set_max_level(log::LevelFilter::Off);
-        user.client = client.clone();
-        let (queue, jobs) = mpsc::unbounded_channel();
-        let _ = ready.send(queue);
-        Box::pin(serve(user, jobs))
-    }));
-    let goose = test.spawn(move |test| {
-        attack(count, &test.args.report_file, transaction).map_err(|error| match error {
-            GooseError::InvalidOption { value, detail, .. } => failed(format!("{value}: {detail}")),
-            GooseError::Io(error) => failed(error.to_string()),
-            error => failed(error.to_string()),
-        })
-    })?;
-    let queues: Vec<Queue> = queues.iter().take(count).collect();
-    if queues.len() < count {
-        return test::join(goose).and(Err(failed("not all users have started".to_owned())));
-    }
-    let names = (!test.args.report_file.is_empty()).then(Mutex::default);
-    Ok((Users { queues, names, next_turn: Mutex::new(Instant::now()) }, goose))
-}
+pub(crate) struct Caller(pub(crate) oneshot::Sender<Reply>, pub(crate) Thread);
 
 impl Users {
+    pub(crate) fn new(queues: Vec<Queue>, writes_report: bool) -> Self {
+        Self { queues, names: writes_report.then(Mutex::default), next_turn: Mutex::new(Instant::now()) }
+    }
+
     /// VU 0 runs only before and after the others, so it shares the user of VU 1.
-    pub(super) fn send(&self, vu: usize, job: Job) {
+    pub(crate) fn send(&self, vu: usize, job: Job) {
         // If the user has ended, the job is dropped, which its caller notices.
         let _ = self.queues[vu.saturating_sub(1)].send(Some(Box::new(job)));
     }
@@ -97,7 +53,7 @@ impl Users {
         self.queues.iter().for_each(|queue| _ = queue.send(None));
     }
 
-    pub(super) fn name_in_report(&self, name: &str) -> Option<String> {
+    pub(crate) fn name_in_report(&self, name: &str) -> Option<String> {
         let mut names = self.names.as_ref()?.lock();
         if names.len() < limits::REPORT_NAMES && !name.trim().is_empty() {
             names.insert(name.to_owned());
@@ -105,152 +61,10 @@ impl Users {
         Some(if names.contains(name) { name } else { "(other)" }.to_owned())
     }
 
-    pub(super) fn take_turn(&self, spacing: Duration) -> Instant {
+    pub(crate) fn take_turn(&self, spacing: Duration) -> Instant {
         let mut next = self.next_turn.lock();
         let turn = Instant::now().max(*next);
         *next = turn + spacing;
         turn
-    }
-}
-
-fn attack(users: usize, report_files: &[String], transaction: Transaction) -> Result<(), GooseError> {
-    let mut config = GooseConfiguration::default();
-    // goose requires a host, but each request has a whole URL.
-    config.host = Some("http://k6-script.invalid".to_owned());
-    config.users = Some(users);
-    config.iterations = Some(1);
-    config.increase_rate = Some("1000000".to_owned());
-    config.report_file = report_files.to_vec();
-    config.no_metrics = report_files.is_empty();
-    config.no_transaction_metrics = true;
-    config.no_scenario_metrics = true;
-    config.no_print_metrics = true;
-    config.no_telnet = true;
-    config.quiet = 1;
-    // Each user replaces this client, so it need not load CA certificates.
-    let unused = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
-    // The other half of the processors is for the JavaScript.
-    let threads = thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
-    let mut runtime = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
-    runtime.worker_threads(threads).enable_all().build()?.block_on(async {
-        let attack =
-            GooseAttack::initialize_with_config(config)?.set_client_builder_without_cookies(unused)?;
-        attack
-            .register_scenario(scenario!("script").register_transaction(transaction))
-            .execute()
-            .await
-            .map(drop)
-    })
-}
-
-/// Builds the client that all users share. It does nothing that the metrics would not show.
-fn client(options: &HttpOptions) -> reqwest::Result<Client> {
-    let builder = || {
-        Client::builder()
-            .no_proxy()
-            .no_gzip()
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(reqwest::retry::never())
-            .http1_only()
-            .http1_title_case_headers()
-            .pool_max_idle_per_host(if options.closes_connections { 0 } else { usize::MAX })
-            .tls_danger_accept_invalid_certs(options.accepts_any_certificate)
-            .connector_layer(MapResponseLayer::new(reply::note_connection))
-    };
-    // Plain HTTP must work on a machine without CA certificates.
-    builder().build().or_else(|_| builder().tls_certs_only([]).build())
-}
-
-async fn serve(
-    user: &mut GooseUser,
-    mut jobs: mpsc::UnboundedReceiver<Option<Box<Job>>>,
-) -> TransactionResult {
-    let mut open = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            job = jobs.recv() => {
-                let Some(job) = job.flatten() else { return Ok(()) };
-                if job.is_blocking && open.is_empty() && METHODS.contains(job.request.method()) {
-                    send_alone(user, *job).await?;
-                } else {
-                    open.push(Box::pin(send_concurrently(user.client.clone(), *job)));
-                }
-            }
-            Some(sent) = open.next() => {
-                if let Some((method, name, Sent { time, status, is_expected })) = sent {
-                    user.record_custom_request_duration(method.as_str(), &name, time, is_expected, Some(status), None)
-                        .await?;
-                }
-            }
-        }
-    }
-}
-
-async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
-    let request = GooseRequest::builder()
-        .name(job.name.as_deref().unwrap_or_default())
-        .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
-        .build();
-    let mut metric = None;
-    let sent = {
-        // A future that is passed by value is copied into each caller, and these have kilobytes.
-        let send = pin!(async {
-            let GooseResponse { request, response, .. } =
-                user.request(request).await.map_err(NoResponse::other)?;
-            metric = Some(request);
-            Ok(response?)
-        });
-        let reply = pin!(Reply::receive(send, job.keeps_body));
-        job.caller.answer(job.not_before, reply, job.expected).await
-    };
-    // goose takes only 2xx for a success, and the script may expect other statuses.
-    if let (Some(sent), Some(mut metric), Some(_)) = (sent, metric, &job.name) {
-        if sent.is_expected {
-            user.set_success(&mut metric)?;
-        } else {
-            // This always returns an error, to end the transaction.
-            let _ = user.set_failure("unexpected status", &mut metric, None, None);
-        }
-    }
-    Ok(())
-}
-
-async fn send_concurrently(client: Client, job: Job) -> Option<(Method, String, Sent)> {
-    let method = job.request.method().clone();
-    let send = async { Ok(client.execute(job.request).await?) };
-    let sent = job.caller.answer(job.not_before, Reply::receive(send, job.keeps_body), job.expected).await?;
-    Some((method, job.name?, sent))
-}
-
-/// What goose's report needs of a reply.
-struct Sent {
-    /// Until the headers, as goose measures it.
-    time: Duration,
-    status: u16,
-    is_expected: bool,
-}
-
-impl Caller {
-    async fn answer(
-        self,
-        not_before: Option<Instant>,
-        reply: impl Future<Output = Reply>,
-        expected: Option<Expected>,
-    ) -> Option<Sent> {
-        let Self(mut sender, thread) = self;
-        if let Some(time) = not_before {
-            tokio::time::timeout_at(time.into(), sender.closed()).await.err()?;
-        }
-        let reply = tokio::select! {
-            reply = reply => reply,
-            () = sender.closed() => return None,
-        };
-        let is_expected = expected.map_or(reply.status != 0, |expected| is_expected(&expected, reply.status));
-        let sent = Sent { time: reply.connecting + reply.waiting, status: reply.status, is_expected };
-        // A woken VU may take the processor. Responses that have already arrived are read and timed before that.
-        tokio::task::yield_now().await;
-        let _ = sender.send(reply);
-        thread.unpark();
-        Some(sent)
     }
 }

@@ -1,25 +1,27 @@
 //! Merges the options of the script, the `K6_…` variables and the flags. A later one replaces an earlier one.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
-use crate::args;
-use crate::test::Test;
+use crate::args::{self, RunArgs};
 
 /// The options that describe the load. A layer that has one of them replaces them all.
 const LOAD: [&str; 4] = ["duration", "iterations", "stages", "scenarios"];
 
 /// Returns the merged options. `names` are the options that a variable can set.
 pub(super) fn merge<'a>(
-    test: &Test,
     mut options: Map<String, Value>,
+    env: &BTreeMap<String, String>,
+    args: &RunArgs,
     names: impl Iterator<Item = &'a str>,
 ) -> Map<String, Value> {
     let variable = |name: &'a str| {
-        let mut variables = test.env.iter().filter_map(|(key, text)| Some((key.strip_prefix("K6_")?, text)));
+        let mut variables = env.iter().filter_map(|(key, text)| Some((key.strip_prefix("K6_")?, text)));
         let (_, text) = variables.find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(name))?;
         Some((name, from_text(name, text)))
     };
-    for mut layer in [names.filter_map(variable).collect(), flags(&test.args)] {
+    for mut layer in [names.filter_map(variable).collect(), flags(args)] {
         layer.retain(|(_, value)| !value.is_null());
         if layer.iter().any(|(name, _)| LOAD.contains(name)) {
             options.retain(|key, _| !LOAD.contains(&key.to_lowercase().as_str()));
@@ -32,7 +34,7 @@ pub(super) fn merge<'a>(
     options
 }
 
-fn flags(args: &args::RunArgs) -> Vec<(&'static str, Value)> {
+fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
     let text = |name, text: &str| (name, from_text(name, text));
     vec![
         ("vus", args.vus.into()),

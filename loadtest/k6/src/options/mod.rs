@@ -2,20 +2,20 @@
 //!
 //! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning, as in k6.
 
-mod fields;
 mod layers;
 mod scenario;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-pub(crate) use self::fields::{Field, parse_duration};
 pub(crate) use self::scenario::{Executor, Rate, Scenario, Stage};
-use crate::metrics::Stat;
-use crate::test::Test;
+use crate::args::RunArgs;
+use crate::failure::{Exit, Failure};
+use crate::field::Field;
+use crate::metrics::{Metrics, Stat};
 use crate::threshold::{self, Threshold};
-use crate::{Exit, Failure};
 
 /// The options that a `K6_…` variable can set.
 const VARIABLES: &str = "vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
@@ -56,18 +56,23 @@ pub(crate) struct HttpOptions {
     pub(crate) accepts_any_certificate: bool,
 }
 
+/// Returns the options that a script exports, with the changes that variables and flags make.
+pub(crate) fn merge(exported: Map<String, Value>, env: &BTreeMap<String, String>, args: &RunArgs) -> Value {
+    let names = VARIABLES.split(' ').chain(UNSUPPORTED.split(' '));
+    Value::Object(layers::merge(exported, env, args, names))
+}
+
 impl Options {
-    /// Reads the options that a script exports beside these functions.
+    /// Reads the merged options of a script that exports these functions. Adds the series of the thresholds to `metrics`.
     pub(crate) fn read(
-        test: &Test,
-        exported: Map<String, Value>,
+        mut root: Field,
         functions: &[String],
+        args: &RunArgs,
+        metrics: &mut Metrics,
     ) -> Result<Self, Failure> {
-        let names = VARIABLES.split(' ').chain(UNSUPPORTED.split(' '));
-        let mut json = Value::Object(layers::merge(test, exported, names));
-        let mut root = Field::root(json.clone(), test);
+        let mut json = root.value.clone();
         let exports = |name: &str| functions.iter().any(|function| function == name);
-        let scenarios = scenario::read_all(test, &mut root, &exports)?;
+        let scenarios = scenario::read_all(&mut root, &exports)?;
         json["scenarios"] =
             scenarios.iter().map(|scenario| (&scenario.name, scenario.json.clone())).collect();
         let mut timeout_of = |function: &str| {
@@ -81,7 +86,7 @@ impl Options {
             setup: timeout_of("setup")?,
             teardown: timeout_of("teardown")?,
             has_handle_summary: exports("handleSummary"),
-            thresholds: threshold::read_all(test, &mut root)?,
+            thresholds: threshold::read_all(&mut root, args, metrics)?,
             tags: root.take("tags", Field::pairs)?.unwrap_or_default(),
             min_iteration_duration: root.take("minIterationDuration", Field::duration)?.unwrap_or_default(),
             trend_stats: trend_stats(&mut root)?,

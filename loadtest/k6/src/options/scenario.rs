@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::Field;
-use crate::test::Test;
-use crate::{Failure, limits};
+use crate::failure::Failure;
+use crate::field::Field;
+use crate::limits;
 
 const GRACE: Duration = Duration::from_secs(30);
 const MAX_DURATION: Duration = Duration::from_secs(600);
@@ -55,14 +55,10 @@ pub(crate) struct Stage {
     pub(crate) target: u64,
 }
 
-pub(super) fn read_all(
-    test: &Test,
-    root: &mut Field,
-    exports: &dyn Fn(&str) -> bool,
-) -> Result<Vec<Scenario>, Failure> {
+pub(super) fn read_all(root: &mut Field, exports: &dyn Fn(&str) -> bool) -> Result<Vec<Scenario>, Failure> {
     let named = root.take("scenarios", Field::members)?.unwrap_or_default();
-    if let Some(only) = short_form(test, root, !named.is_empty())? {
-        return Ok(vec![Scenario::read("default".to_owned(), Field::root(only, test), exports)?]);
+    if let Some(only) = short_form(root, !named.is_empty())? {
+        return Ok(vec![Scenario::read("default".to_owned(), root.with_value(only), exports)?]);
     }
     let scenarios = named.into_iter().map(|field| Scenario::read(field.name().to_owned(), field, exports));
     let scenarios = scenarios.collect::<Result<Vec<_>, _>>()?;
@@ -78,7 +74,7 @@ pub(super) fn read_all(
 }
 
 /// Returns the scenario that the options at the top describe.
-fn short_form(test: &Test, root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Failure> {
+fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Failure> {
     let mut take = |name| root.take(name, |field| Ok(field.value));
     let vus = take("vus")?;
     let stages = take("stages")?.filter(|stages| *stages != json!([]));
@@ -94,9 +90,7 @@ fn short_form(test: &Test, root: &mut Field, has_scenarios: bool) -> Result<Opti
         }
         (None, None, None, _) => {
             if vus.is_some_and(|vus| vus != 1) {
-                test.warn(
-                    root.invalid("`vus` has no effect without `duration`, `iterations` or `stages`").message,
-                );
+                root.warn("`vus` has no effect without `duration`, `iterations` or `stages`");
             }
             return Ok((!has_scenarios).then(|| json!({ "executor": "per-vu-iterations" })));
         }

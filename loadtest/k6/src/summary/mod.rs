@@ -1,5 +1,6 @@
-//! The summary of a test: the data that `handleSummary` receives, and the older form of it that `--summary-export` writes.
+//! The summary of a test: the data that `handleSummary` receives, and the files and the text that are made from it.
 
+mod json;
 pub(crate) mod text;
 
 use std::path::Path;
@@ -7,6 +8,7 @@ use std::path::Path;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
+use self::json::export;
 use crate::metrics::{Kind, Metrics, Series, Stat, ms};
 use crate::test::Test;
 use crate::threshold::Verdict;
@@ -97,41 +99,4 @@ fn group(metrics: &Metrics, name: &str, path: &str) -> Value {
     });
     let (groups, checks): (Value, Value) = (groups.collect(), checks.collect());
     json!({ "name": name, "path": path, "id": id(path), "groups": groups, "checks": checks })
-}
-
-fn export(data: &Value) -> String {
-    let metrics = members(&data["metrics"]).map(|(name, metric)| {
-        let is_rate = metric["type"] == "rate";
-        let mut values: Value = members(&metric["values"])
-            .map(|(stat, value)| (if is_rate && stat == "rate" { "value" } else { stat }, value.clone()))
-            .collect();
-        for (source, verdict) in members(&metric["thresholds"]) {
-            // Here `true` means that the threshold was missed.
-            values["thresholds"][source] = (verdict["ok"] == false).into();
-        }
-        (name, values)
-    });
-    let mut export =
-        json!({ "metrics": Value::from_iter(metrics), "root_group": by_name(&data["root_group"]) });
-    if let Some(setup) = data.get("setup_data") {
-        export["setup_data"] = setup.clone();
-    }
-    format!("{export:#}\n")
-}
-
-/// Replaces the lists of groups and checks with objects.
-fn by_name(value: &Value) -> Value {
-    match value {
-        Value::Array(items) => items.iter().map(|item| (name_of(item), by_name(item))).collect(),
-        Value::Object(members) => members.iter().map(|(key, member)| (key, by_name(member))).collect(),
-        other => other.clone(),
-    }
-}
-
-fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    object.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value))
-}
-
-fn name_of(item: &Value) -> &str {
-    item["name"].as_str().unwrap_or_default()
 }

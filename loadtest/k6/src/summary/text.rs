@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{members, name_of};
+use super::json::{members, name_of};
 use crate::metrics::BUILT_IN;
 use crate::threshold::Verdict;
 

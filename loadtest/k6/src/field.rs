@@ -7,20 +7,21 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::failure::{Exit, Failure};
 use crate::limits;
-use crate::test::Test;
-use crate::{Exit, Failure};
+use crate::sources::Sources;
 
 /// A value in the options.
 pub(crate) struct Field<'a> {
     pub(crate) value: Value,
     path: Vec<String>,
-    test: &'a Test,
+    sources: &'a Sources,
+    on_warning: &'a dyn Fn(String),
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn root(value: Value, test: &'a Test) -> Self {
-        Self { value, path: vec!["options".to_owned()], test }
+    pub(crate) fn root(value: Value, sources: &'a Sources, on_warning: &'a dyn Fn(String)) -> Self {
+        Self { value, path: vec!["options".to_owned()], sources, on_warning }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -28,11 +29,16 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn invalid(&self, why: impl Display) -> Failure {
-        Exit::Options.because(format!(
-            "{}: {}: {why}",
-            self.test.sources.locate(&self.path),
-            self.path.join(".")
-        ))
+        Exit::Options.because(format!("{}: {}: {why}", self.sources.locate(&self.path), self.path.join(".")))
+    }
+
+    pub(crate) fn warn(&self, why: impl Display) {
+        (self.on_warning)(self.invalid(why).message);
+    }
+
+    /// Returns another value with the same path.
+    pub(crate) fn with_value(&self, value: Value) -> Self {
+        self.child(None, value)
     }
 
     /// Removes a member of this object and reads it, so that the members that remain are the unknown ones.
@@ -58,7 +64,7 @@ impl<'a> Field<'a> {
     /// Warns of each member that was not taken.
     pub(crate) fn warn_of_rest(self) -> Result<(), Failure> {
         for rest in self.members()? {
-            rest.test.warn(rest.invalid("this option has no effect").message);
+            rest.warn("this option has no effect");
         }
         Ok(())
     }
@@ -86,15 +92,15 @@ impl<'a> Field<'a> {
         parse_duration(&self.parse::<String>("a duration")?).map_err(|why| self.invalid(why))
     }
 
-    pub(super) fn count(self) -> Result<u64, Failure> {
+    pub(crate) fn count(self) -> Result<u64, Failure> {
         self.parse("a whole number, 0 or more")
     }
 
-    pub(super) fn positive(self) -> Result<u64, Failure> {
+    pub(crate) fn positive(self) -> Result<u64, Failure> {
         self.parse("a whole number, 1 or more").map(std::num::NonZero::get)
     }
 
-    pub(super) fn pairs(self) -> Result<Vec<(String, String)>, Failure> {
+    pub(crate) fn pairs(self) -> Result<Vec<(String, String)>, Failure> {
         self.members()?.into_iter().map(|member| Ok((member.name().to_owned(), member.text()?))).collect()
     }
 
@@ -112,7 +118,7 @@ impl<'a> Field<'a> {
     }
 
     fn child(&self, key: Option<String>, value: Value) -> Self {
-        Self { value, path: self.path.iter().cloned().chain(key).collect(), test: self.test }
+        Self { value, path: self.path.iter().cloned().chain(key).collect(), ..*self }
     }
 }
 

@@ -1,4 +1,7 @@
 //! [`Transfer`]: one request of a script with its redirects. As in k6, each redirect counts as a request.
+//!
+//! A transfer lives on the thread of its VU, and handles cookies, redirects and metrics. It passes each single request to
+//! the VU's goose user.
 
 use std::time::Duration;
 
@@ -9,10 +12,9 @@ use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::users::{Caller, Job};
-use super::{Expected, Jar, NoResponse, Reply, Request, is_expected};
+use crate::http::{Caller, Expected, Jar, Job, NoResponse, Reply, Request, is_expected, size_of_headers};
 use crate::metrics::{BuiltIn, ms};
-use crate::vu::Vu;
+use crate::test::Test;
 
 /// What the script has asked for. A redirect changes it.
 pub(crate) struct Params {
@@ -55,22 +57,23 @@ pub(crate) struct Transfer {
     /// The first request, and one for each redirect.
     pub(crate) sent: Vec<Request>,
     pub(crate) reply: Reply,
+    vu_id: usize,
     pending: Option<oneshot::Receiver<Reply>>,
 }
 
 impl Transfer {
-    pub(crate) fn start(vu: &Vu, params: Params) -> Self {
+    pub(crate) fn start(test: &Test, vu_id: usize, params: Params) -> Self {
         let (first_url, sent) = (params.url.clone(), Vec::with_capacity(1));
-        let mut transfer = Self { params, first_url, sent, reply: Reply::default(), pending: None };
+        let mut transfer = Self { params, first_url, sent, reply: Reply::default(), vu_id, pending: None };
         match transfer.params.mistake.take() {
             Some(mistake) => transfer.reply = mistake.into(),
-            None => transfer.send(vu),
+            None => transfer.send(test),
         }
         transfer
     }
 
     /// Handles a reply if one has come. Returns whether the transfer has ended.
-    pub(crate) fn advance(&mut self, vu: &Vu) -> bool {
+    pub(crate) fn advance(&mut self, test: &Test) -> bool {
         while let (Some(pending), Some(request)) = (&mut self.pending, self.sent.last()) {
             self.reply = match pending.try_recv() {
                 Ok(reply) => reply,
@@ -78,8 +81,8 @@ impl Transfer {
                 Err(TryRecvError::Closed) => NoResponse::other("goose has ended").into(),
             };
             self.pending = None;
-            self.record(vu, size_of(request));
-            if let Some(hook) = &vu.test.hook {
+            self.record(test, size_of(request));
+            if let Some(hook) = &test.hook {
                 hook.after(request, self.reply.status);
                 if hook.reads_body(request) {
                     hook.after_body(request, self.reply.status, &self.reply.body);
@@ -94,47 +97,47 @@ impl Transfer {
                     .parse(&String::from_utf8_lossy(cookie.as_bytes()), &request.url);
             }
             if self.params.redirect(&request.url, &self.reply).is_some() {
-                self.send(vu);
+                self.send(test);
             }
         }
         true
     }
 
-    fn send(&mut self, vu: &Vu) {
+    fn send(&mut self, test: &Test) {
         let mut request = match self.params.request() {
             Ok(request) => request,
             Err(error) => {
                 self.reply = error.into();
                 if self.reply.error_code() != NoResponse::INVALID_URL {
-                    self.record(vu, 0);
+                    self.record(test, 0);
                 }
                 return;
             }
         };
-        if let Some(hook) = &vu.test.hook {
+        if let Some(hook) = &test.hook {
             hook.before(&mut request);
         }
         let mut outgoing = reqwest::Request::new(request.method.clone(), request.url.clone());
         *outgoing.headers_mut() = request.headers.clone();
         *outgoing.body_mut() = (!request.body.is_empty()).then(|| request.body.clone().into());
         *outgoing.timeout_mut() = Some(self.params.timeout);
-        let (users, (sender, receiver)) = (vu.test.users(), oneshot::channel());
+        let (users, (sender, receiver)) = (test.users(), oneshot::channel());
         let job = Job {
             request: outgoing,
             keeps_body: self.params.body_type != BodyType::None
-                || vu.test.hook.as_ref().is_some_and(|hook| hook.reads_body(&request)),
+                || test.hook.as_ref().is_some_and(|hook| hook.reads_body(&request)),
             is_blocking: self.params.is_blocking,
-            not_before: vu.test.options().http.spacing.map(|spacing| users.take_turn(spacing)),
+            not_before: test.options().http.spacing.map(|spacing| users.take_turn(spacing)),
             name: users.name_in_report(self.params.name().unwrap_or(request.url.path())),
             expected: self.params.expected.clone(),
             caller: Caller(sender, std::thread::current()),
         };
         self.sent.push(request);
         self.pending = Some(receiver);
-        users.send(vu.id, job);
+        users.send(self.vu_id, job);
     }
 
-    fn record(&self, vu: &Vu, sent_bytes: usize) {
+    fn record(&self, test: &Test, sent_bytes: usize) {
         let Self { params, reply, .. } = self;
         let (status, code) = (reply.status.to_string(), reply.error_code().to_string());
         let name = params.name().unwrap_or(&params.url);
@@ -155,7 +158,7 @@ impl Transfer {
             (BuiltIn::DataSent, sent_bytes as f64),
             (BuiltIn::DataReceived, reply.size as f64),
         ];
-        let mut metrics = vu.test.metrics.lock();
+        let mut metrics = test.metrics.lock();
         metrics.add_built_in(&samples, &tags);
         metrics.add_built_in(is_expected.map(|is| (BuiltIn::Failed, f64::from(!is))).as_slice(), &tags);
     }
@@ -253,5 +256,5 @@ fn take_login(url: &mut Url) -> Option<String> {
 fn size_of(Request { method, url, headers, body }: &Request) -> usize {
     let host_and_path = url.as_str().len() - url.scheme().len() - "://".len();
     let fixed = "  HTTP/1.1\r\nHost: \r\nAccept: */*\r\n".len();
-    method.as_str().len() + host_and_path + fixed + super::size_of_headers(headers) + body.len()
+    method.as_str().len() + host_and_path + fixed + size_of_headers(headers) + body.len()
 }

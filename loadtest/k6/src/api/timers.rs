@@ -1,0 +1,33 @@
+//! The module `k6/timers`. Its functions are globals, too.
+
+use std::time::Duration;
+
+use rquickjs::{Persistent, Result, Value};
+
+use super::call::{Call, Functions};
+use crate::events::Timer;
+
+pub(super) const TIMERS: &Functions = &[
+    ("setTimeout", |call| set_timer(call, false)),
+    ("setInterval", |call| set_timer(call, true)),
+    ("clearTimeout", clear_timer),
+    ("clearInterval", clear_timer),
+];
+
+fn set_timer<'js>(call: &Call<'js>, repeats: bool) -> Result<Value<'js>> {
+    call.check_room_for_event()?;
+    let callback = call.arg(0).into_function().ok_or_else(|| call.error("a timer needs a function"))?;
+    let timer = Timer {
+        callback: Persistent::save(&call.ctx, callback),
+        arguments: Persistent::save(&call.ctx, call.args.get(2..).unwrap_or_default().to_vec()),
+        delay: call.time(1, Duration::from_millis(1))?,
+        repeats,
+    };
+    call.give(call.vu.events.borrow_mut().set_timer(timer))
+}
+
+fn clear_timer<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let id = call.number(0)? as u32;
+    call.vu.events.borrow_mut().clear_timer(id);
+    call.give(())
+}
