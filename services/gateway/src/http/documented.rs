@@ -4,8 +4,8 @@ use service_kit::Problem;
 use testkit::check_documented;
 
 use super::error::declined;
+use crate::domain::ledger::LedgerError;
 use crate::domain::rules::Refusal;
-use crate::store::LedgerError;
 
 fn answered() -> Vec<Problem> {
     let refusals = [
