@@ -24,7 +24,7 @@ struct World {
 
 enum Server {
     Cluster(LockCluster),
-    Other(LockServer),
+    Other(Box<LockServer>),
     Database(TestDb),
 }
 
@@ -33,7 +33,7 @@ impl World {
     async fn start(strategy: Strategy) -> Option<Self> {
         let server = match strategy {
             Strategy::Redis | Strategy::Etcd | Strategy::Consul => {
-                Server::Other(LockServer::start(strategy.name()).await?)
+                Server::Other(Box::new(LockServer::start(strategy.name()).await?))
             }
             Strategy::Row | Strategy::Advisory => Server::Database(testkit::postgres().await?),
             _ => Server::Cluster(LockCluster::start(1).await),
