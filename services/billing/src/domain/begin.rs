@@ -34,7 +34,7 @@ impl Payments {
         }
         entry.between_read_and_write(self.faults.at(CRITICAL_SECTION, &terms.context).scope(id)).await?;
 
-        // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
+        // 4. Write. If this process was paused and the next holder of the lock has read, `raft` refuses the write by its token.
         let saved = self.store.insert(entry.rule, payment.claimed()).await?;
         entry.after_write(saved.is_none());
         Ok(saved)

@@ -43,7 +43,7 @@ impl Request {
                 self.record(Payment { authorization_id, ..row }, Status::Authorized).await
             }
             Err("card-declined") => self.record_failure(row, Status::Declined, PaymentError::Declined).await,
-            // Another row of this payment was authorized with another body, so this one never will be.
+            // A race has left two rows for this payment. The other was authorized with another body, so this one never will be.
             Err("key-reused") => self.record_failure(row, Status::Declined, PaymentError::Mismatch).await,
             Err("reference-closed") => self.record_failure(row, Status::Voided, PaymentError::Voided).await,
             Err(_) => self.record_failure(row, Status::Authorizing, PaymentError::Unknown).await,
@@ -77,7 +77,8 @@ impl Request {
             Ok(_) => self.record(row, Status::Voided).await,
             Err("already-captured") => {
                 // A race has left several rows, and another request has captured the money. That request may have
-                // crashed before it could record the capture, so the settling worker has to repeat it.
+                // crashed before it could record the capture, so the settling worker has to repeat it. A row without an
+                // authorization has nothing to capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
                 // The answer is the same if the row has changed meanwhile.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;

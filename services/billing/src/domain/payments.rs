@@ -6,6 +6,8 @@
 //!
 //! Only a new row needs the payment's lock (`begin.rs`). A later write is refused if the row has changed. The write before a
 //! call also *claims* the row for a few seconds, so that no other request calls the gateway meanwhile.
+//!
+//! A payment normally has one row. Under a charge strategy that can charge twice, each request of a race may insert its own.
 
 use std::slice;
 use std::time::Duration;

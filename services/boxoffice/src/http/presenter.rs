@@ -16,7 +16,7 @@ use crate::state::AppState;
 const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat /secrets/presenter` prints the \
     token. Otherwise it is that of PRESENTER_TOKEN or --presenter-token-file; without these, the shop printed one at its start";
 
-/// Responds 401 to a presenter's request without the token. If there is no token, everyone may do everything.
+/// Responds 401 to a presenter's request without the token. A front door that has no token admits every request.
 pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     // A request without a route continues, and gets 404.

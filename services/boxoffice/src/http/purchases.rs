@@ -1,4 +1,6 @@
-//! Purchases: describes the public routes of checkout, and passes their requests on. Shows each sale on the stage.
+//! Purchases: describes the public routes of checkout, and passes their requests on.
+//!
+//! Each sale is also reported to the stage, which is what the presenter's page shows.
 
 use std::time::Duration;
 
@@ -56,7 +58,8 @@ pub(super) async fn buy(
 ) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
 
-    // 1. Apply the rules of the stage. An invalid body is sent as it is, and checkout explains the error.
+    // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the sale for phones).
+    //    An invalid body is sent as it is, and checkout explains the error.
     if let Ok(BuyTickets { items: cart, .. }) = extract::parse(&request.body) {
         stage.admit(&cart)?;
         add_room_strategies(&mut request.headers, &cart);

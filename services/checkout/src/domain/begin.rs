@@ -43,7 +43,7 @@ impl Checkout {
         let fault = self.faults.at(CRITICAL_SECTION, context).scope(order.buyer.as_str());
         entry.between_read_and_write(fault).await.map_err(CheckoutError::Injected)?;
 
-        // 4. Write. If this process was paused and has lost its lock, the fencing token refuses the write.
+        // 4. Write. If this process was paused and the next holder of the lock has read, `raft` refuses the write by its token.
         let is_saved = self.store.insert_under(entry.rule, purchase).await?;
         entry.after_write(!is_saved);
         let (step, sql) = (step_of_write(entry.rule, is_saved), fence::claim_statement(entry.rule));

@@ -63,7 +63,8 @@ impl Checkout {
             return Err(CheckoutError::Busy(why));
         }
 
-        // 2. Run the purchase in its own task. One that the page runs step by step gets more time.
+        // 2. Run the purchase in its own task. `controlled` marks one that the page runs step by step. It gets more time, and
+        //    `_keeps_claim` stops the recovery worker from taking it over while it waits.
         let mut this = self.clone();
         let _keeps_claim = context.fault.controlled.is_some().then(|| this.allow_steps(&id));
         let deadline = Instant::now() + this.settings.budget;
@@ -145,7 +146,7 @@ impl Checkout {
         if let Some(earlier) = self.store.find(&purchase.order).await? {
             return Ok(Begun::Earlier(Box::new(earlier)));
         }
-        // An injected error comes after the section's read, which may have created the key's row in the fence.
+        // Before an injected error, `begin` may have added a row for this key to the table `fence`. No purchase will use it.
         if matches!(error, CheckoutError::Injected(_)) {
             fence::delete_unused(&self.store.db, &purchase.order.fence_name()).await;
         }

@@ -32,7 +32,8 @@
 //!    purchase is completed. This is true also while two drivers work on one purchase.
 //! 3. **What may have been done is undone, too.** That also closes the ids, so a delayed request has no effect.
 //! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so after a crash a purchase
-//!    repeats its steps since the last save. Only the pivot, a turn and the end are saved ([`Saga::must_be_saved`]).
+//!    repeats its steps since the last save. Only the pivot, the decision to undo and the end must be saved
+//!    ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
 //!
 //! The tests drive the machine through a simulated world: they fail, repeat and crash at every step, and let an old driver
 //! continue beside the new one.
@@ -170,7 +171,8 @@ impl Saga {
             }
             Outcome::Rejected(why) => match self.state {
                 State::PlacingHold if !self.maybe_done => self.turn(State::Rejected, why),
-                // If the earlier try had arrived, this one would not be refused. But it may still arrive.
+                // Something was done, or an earlier try without an answer may still arrive. So release the hold, which also
+                // closes its id, and then void the payment if there may be one.
                 State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
                     self.authorized = self.maybe_done || self.state == State::ConfirmingHold;
                     self.turn(State::ReleasingHold, why);
@@ -178,7 +180,7 @@ impl Saga {
                 // The hold is confirmed. Confirming it again returns its tickets and their price.
                 State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
                 State::Capturing => self.turn(State::RevokingTickets, why),
-                // These steps cannot be refused and not be undone. The purchase stays unfinished, and the step is repeated.
+                // Voiding, refunding and revoking must succeed in the end. The purchase stays unfinished, and the step is repeated.
                 _ => {}
             },
             Outcome::Busy(why) if self.state == State::PlacingHold && !self.maybe_done => {

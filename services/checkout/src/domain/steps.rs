@@ -98,7 +98,7 @@ impl Checkout {
 
 async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Result<Outcome, CallError> {
     let tickets = upstream.confirm_hold(&purchase.id).await?.tickets;
-    // A driver that wanted to undo the purchase has skipped the step that returns the price.
+    // The price is missing if this driver took the purchase over, tried to release the hold, and found it confirmed. Billing knows it.
     let amount = match purchase.saga.amount() {
         None => upstream.payment(&purchase.id).await?.amount,
         known => known,

@@ -1,7 +1,7 @@
 //! Writes what a buyer gets: the answer at the end of a purchase, and errors.
 //!
 //! The answer of a purchase is made once ([`answer_of`]) and saved with it. The first request and each retry then send the saved
-//! bytes ([`stored`]). Errors are not saved.
+//! bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not saved.
 
 use std::time::Duration;
 

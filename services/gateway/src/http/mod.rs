@@ -175,7 +175,7 @@ async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<
     let reference = call.reference().as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
     let written = state.ledger.execute(&call).await?;
-    // The money has moved. If the answer is lost now, the merchant does not know the outcome.
+    // The ledger has the line. If the answer is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
     match written.manner {
         Manner::AtOnce => {}

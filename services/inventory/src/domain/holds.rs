@@ -1,8 +1,8 @@
 //! Ends holds: a hold is confirmed, released or expires, each exactly once.
 //!
 //! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the seats. Releasing
-//! adds to `available` in the same transaction that ends the hold. A request that has read `available` before reads again,
-//! because the version has changed.
+//! adds to `available` in the same transaction that ends the hold. It also raises the version. So a write that compares the
+//! version cannot overwrite the returned seats: it is refused, and its request reads again.
 
 use ticketing_types::inventory::{ConfirmedHold, HoldStatus};
 use ticketing_types::{CallContext, HoldId, Strategy};
@@ -58,6 +58,7 @@ impl Inventory {
 
     /// Returns the seats of all holds whose time is over.
     pub(crate) async fn expire(&self) -> sqlx::Result<()> {
+        // If the clock was set back, a hold would last too long. Its time begins again.
         self.store.restart_holds_from_the_future(store::now(), HOLDS_PER_TRANSACTION).await?;
         while self.store.expire(store::now(), HOLDS_PER_TRANSACTION).await? > 0 {}
         Ok(())

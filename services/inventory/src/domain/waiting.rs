@@ -47,6 +47,7 @@ impl Inventory {
         }
         let can_block_others = names.len() > 1 && request.context.fault.controlled.is_none();
         loop {
+            // A first look without the lock, which can only refuse. The critical section reads again.
             let Some(cart) = self.read(request, None).await? else { return Ok(None) };
             cart::price_if_available(&cart)?;
             let mut entry = tokio::select! {

@@ -82,7 +82,7 @@ pub(crate) fn strategies(cart: &Cart) -> Option<(Strategy, ChargeStrategy)> {
     if cart.lines().iter().any(|line| strategy(&line.event_id) != Some(seats)) {
         return None;
     }
-    // A buyer's keys are shared by all events, so a room must not weaken their protection.
+    // A buyer's idempotency key is valid for all events. So a room may oversell, but its charge strategy must charge once.
     let implied = seats.default_charge_strategy();
     Some((seats, if implied.promises() { implied } else { ChargeStrategy::Unique }))
 }
