@@ -18,6 +18,8 @@ const BUYERS: u32 = 200;
 const SALES: u64 = 15;
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
+/// How long the suite holds the seats of a purchase.
+const HOLD_TTL: Duration = Duration::from_secs(60);
 /// How long the suite may take to finish everything, its start included.
 const IN_ORDER_WITHIN: Duration = Duration::from_secs(30);
 
@@ -78,7 +80,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
         (0..BUYERS).map(|index| order(Strategy::Atomic, "full", index, &[(&event, 1)])).collect();
 
     // A burst can fill the disk before it has sold anything, so the first buyers come before it.
-    let mut seen = Vec::new();
+    let (mut seen, began) = (Vec::new(), Instant::now());
     for orders in [&orders[..FIRST_SALES], &orders[FIRST_SALES..]] {
         seen.extend(Crowd::release(&door.shop, orders.to_vec(), Manner::Once).records().await);
     }
@@ -89,13 +91,24 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     let mut program = program::start(dir.path(), &ports).await;
     assert_kept(&door.at_rest(&event, IN_ORDER_WITHIN).await);
     assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
-    let again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
+    let mut again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
+    // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its buyer begins a new one.
+    let expired = again.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
+    let anew: Vec<_> =
+        expired.map(|record| order(Strategy::Atomic, "anew", record.index, &[(&event, 1)])).collect();
+    let rejected = anew.len();
+    assert!(rejected == 0 || began.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
+    again.extend(Crowd::release(&door.shop, anew, Manner::UntilKnown).records().await);
     assert_allowed(&again);
     let audit = door.at_rest(&event, IN_ORDER_WITHIN).await;
     assert_kept(&audit);
-    assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket");
+    assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket: {:?}", outcomes(&again));
     let charges = door.charges_by_key(&event).await;
-    assert!(charges.values().all(|&captures| captures == 1), "{charges:?}");
+    let keys_with = |captures| charges.values().filter(|&&count| count == captures).count();
+    assert_eq!(
+        (keys_with(1), keys_with(0), charges.len()),
+        (BUYERS as usize, rejected, BUYERS as usize + rejected)
+    );
     assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
     assert!(program.terminate(Duration::from_secs(5)).await.success());
 }

@@ -24,6 +24,9 @@ const IMPATIENT: &[(&str, &str)] = &[
     ("RECOVERY_EVERY_MS", "100"),
 ];
 
+/// How often the cards are tried until one has reached a fault point.
+const ROUNDS_MAX: u32 = 5;
+
 /// What happens while a purchase is at the fault point. A kill is not among them, because it hits all purchases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mishap {
@@ -52,10 +55,16 @@ testkit::for_each_engine! {
         let one_by_one = async |point: &String| {
             for mishap in [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel] {
                 let before = door.fired(point).await;
-                for card in cards() {
-                    ends_after(door, point, card, mishap).await;
+                // On a busy machine, the recovery worker may finish all purchases. It does not have their fault.
+                for round in 1.. {
+                    for card in cards() {
+                        ends_after(door, point, card, mishap, round).await;
+                    }
+                    if door.fired(point).await > before {
+                        break;
+                    }
+                    assert!(round < ROUNDS_MAX, "no purchase has reached {point}");
                 }
-                assert!(door.fired(point).await > before, "no purchase has reached {point}");
             }
         };
         join_all(points.iter().map(one_by_one)).await;
@@ -85,8 +94,8 @@ fn cards() -> impl Iterator<Item = &'static str> {
     Card::ALL.iter().map(|card| card.name())
 }
 
-async fn ends_after(door: &Door, point: &str, card: &'static str, mishap: Mishap) {
-    let purchase = Purchase::prepare(door, &format!("{mishap:?}-{point}"), card).await;
+async fn ends_after(door: &Door, point: &str, card: &'static str, mishap: Mishap, round: u32) {
+    let purchase = Purchase::prepare(door, &format!("{mishap:?}{round}-{point}"), card).await;
     let before = door.fired(point).await;
     let request = purchase.request(door).header("fault", format!("{point}={}", mishap.effect()));
     let request = tokio::spawn(try_send(request));
