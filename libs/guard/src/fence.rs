@@ -32,8 +32,8 @@ const CLAIM_UNCHECKED: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner";
 
-/// `unique`: the database decides, without a lock and without a read. No grant has the token 0, so it refuses a `raft` request
-/// that has read "no owner" before.
+/// `unique`: the database decides, without a lock and without a read. It sets the token to 0, which no grant has. So
+/// [`CLAIM_FENCED`] then refuses a `raft` request that has read "no owner" before.
 const CLAIM_IF_FREE: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner, token = 0

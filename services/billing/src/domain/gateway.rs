@@ -26,7 +26,7 @@ pub(super) const CLAIM_MAX: Duration = Duration::from_secs(SLOW_TIMEOUT.as_secs(
 impl Payments {
     /// Posts a request for the `claimed` payments. `request` runs for each try: this is where a fresh key is made.
     ///
-    /// Every error whose slug the caller does not know means that the outcome is unknown.
+    /// The caller must treat each error that it does not recognize as an unknown outcome.
     pub(super) async fn post<B: Serialize, A: DeserializeOwned>(
         &self,
         path: &str,
@@ -51,7 +51,7 @@ impl Payments {
                 tracing::warn!(path, %error, "the card gateway does not answer");
                 return Err(error);
             }
-            // Otherwise the claim would end during the long try, and another request would call the gateway, too.
+            // Extend the claim. Otherwise it would end during the long try, and another request would call the gateway, too.
             if timeout > CALL_TIMEOUT
                 && self.store.move_claims(claimed, Utc::now() + timeout + CALL_TIMEOUT).await.is_err()
             {

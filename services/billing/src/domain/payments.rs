@@ -1,4 +1,5 @@
-//! Executes a request for one payment: authorize, capture, void or settle.
+//! Executes a request for one payment: authorize, capture, void or settle. To *settle* is to repeat a call whose answer was not
+//! recorded.
 //!
 //! Each has two parts. First it writes the payment's row, with a status that names the call to the card gateway. Then it makes
 //! that call and records the answer (`calls.rs`). If this process crashes in between, the settling worker finds the row and
@@ -111,7 +112,8 @@ impl Request {
             }
         };
 
-        // 3. Call the gateway. A void that has found an open capture repeats that capture, and its outcome answers the void.
+        // 3. Call the gateway. If a void finds a capture with an unknown outcome, it repeats that capture. If the money is then
+        //    captured, the void fails. If the authorization has ended, the void succeeds.
         match (&self.operation, self.call_gateway(row.clone()).await) {
             (Operation::Void, Ok(Executed::Now(row))) if row.status == Status::Captured => {
                 Err(PaymentError::Captured)

@@ -25,7 +25,7 @@ const TRIES_MAX: u32 = 3;
 /// Purchases that an instance begins at the same time, under every strategy. So the first buyers of a burst finish early, and
 /// most of the others find the event sold out before they lock or write anything.
 pub(crate) const BEGINNING_MAX: usize = 32;
-/// After this wait a purchase begins without a permit: those before it may wait for locks that it does not need.
+/// After this wait a purchase begins without a permit: those with the permits may be waiting for locks that it does not need.
 const BEGIN_WITHIN: Duration = Duration::from_millis(500);
 
 /// Purchases that an instance works on at the same time.
@@ -74,7 +74,7 @@ impl Checkout {
             .finish(async move { this.begin_and_drive(purchase, context, &client, deadline).await });
 
         // 3. Wait for the task until the deadline. A client that disconnects meanwhile drops `connection`, which ends a wait for
-        //    the lock. The deadline must not end that wait: the answer then says that the purchase continues.
+        //    the lock. After the deadline the answer says that the purchase continues, so `disarm` lets that wait continue, too.
         let finished = timeout_at(deadline.into(), task).await;
         connection.disarm();
         match finished {

@@ -30,7 +30,7 @@
 //! 2. **The hold decides.** A hold is confirmed or released, never both. So undoing begins with the release: afterwards no
 //!    driver can sell the seats, and the payment can be voided. If the release is refused because the hold is confirmed, the
 //!    purchase is completed. This is true also while two drivers work on one purchase.
-//! 3. **What may have been done is undone, too.** That also closes the ids, so a delayed request has no effect.
+//! 3. **What may have been done is undone, too.** The services then refuse its id, so a delayed request has no effect.
 //! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so after a crash a purchase
 //!    repeats its steps since the last save. Only the pivot, the decision to undo and the end must be saved
 //!    ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
@@ -174,6 +174,7 @@ impl Saga {
                 // Something was done, or an earlier try without an answer may still arrive. So release the hold, which also
                 // closes its id, and then void the payment if there may be one.
                 State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
+                    // After a takeover, the earlier driver may have authorized the payment without saving it (rule 4).
                     self.authorized = self.maybe_done || self.state == State::ConfirmingHold;
                     self.turn(State::ReleasingHold, why);
                 }

@@ -20,7 +20,7 @@ use super::cart::{self, CartEvent};
 use super::error::InventoryError;
 use super::request::HoldRequest;
 
-/// With so many events, those without a waiter are forgotten.
+/// When the map has this many events, those without a waiter are forgotten.
 const EVENTS_MAX: usize = 10_000;
 
 /// How long a cart with several events waits for its locks while the presenter has breakpoints.
@@ -57,9 +57,11 @@ impl Inventory {
                 entry = enter() => entry?,
                 () = self.breakpoints_are_set(), if can_block_others => return Err(GuardError::WaitTimeout.into()),
             };
-            // A new lock has an older token than the row only if the lock cluster has lost its data. The next one is higher.
+            // A new lock has an older token than the row only if the lock cluster has lost its data. Then release it
+            // and lock again: `learn_token` makes the next token higher.
             let newest = cart.iter().map(|event| event.stock.fencing_token).max().unwrap_or(0);
-            if !entry.learn_token(newest) {
+            let is_stale = entry.learn_token(newest);
+            if !is_stale {
                 return Ok(Some(entry));
             }
             if Instant::now() >= deadline {

@@ -122,7 +122,7 @@ impl Store {
             let mut hold_rows = rows_of_hold(rule, request, hold);
             // Every cart is sorted by event id, so two transactions lock their rows in the same order and cannot deadlock.
             for event in cart {
-                // The first event takes all of `hold_rows` with it, which saves a round trip.
+                // The hold's rows are inserted with the first event's update, which saves a round trip. Then `hold_rows` is empty.
                 let is_written =
                     take_seats(rule, event).then_insert(hold_rows.drain(..)).run(&mut tx).await?;
                 if !is_written || self.exceeds_limit(rule, request, event, &mut tx).await? {

@@ -82,7 +82,8 @@ pub(crate) fn strategies(cart: &Cart) -> Option<(Strategy, ChargeStrategy)> {
     if cart.lines().iter().any(|line| strategy(&line.event_id) != Some(seats)) {
         return None;
     }
-    // A buyer's idempotency key is valid for all events. So a room may oversell, but its charge strategy must charge once.
+    // A room may oversell its own seats. But a buyer's idempotency key is valid for all events, so a weak charge strategy could
+    // charge twice for another event.
     let implied = seats.default_charge_strategy();
     Some((seats, if implied.promises() { implied } else { ChargeStrategy::Unique }))
 }
