@@ -27,6 +27,9 @@ const RETRY_FOR: Duration = Duration::from_secs(20);
 /// The pause before a retry.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
+/// The first request of each measurement. Each release of the shop has its route.
+const CREATING: &str = "creating an event";
+
 /// Why a request to the shop failed.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages explain the fields")]
@@ -40,6 +43,12 @@ pub enum ShopError {
     /// The strategy exists, but this shop has no server or database for it, or does not allow the fault of the round.
     #[error("{detail}")]
     StrategyUnavailable { detail: String },
+    /// The server does not answer as this shop does.
+    #[error(
+        "{base} is not the front door of Last Ticket: it has answered POST /v1/events with {status}. \
+         To test your own shop, use `loadtest run loadtest/scripts/own-shop.js`: see docs/your-service.md"
+    )]
+    AnotherServer { base: String, status: u16 },
 }
 
 /// A shop at one address. Cheap to clone.
@@ -152,7 +161,7 @@ impl Shop {
         capacity: u32,
     ) -> Result<EventView, ShopError> {
         let invalid = |error: ticketing_types::Invalid| ShopError::Refused {
-            what: "creating an event",
+            what: CREATING,
             status: 400,
             detail: error.to_string(),
         };
@@ -165,7 +174,7 @@ impl Shop {
             resell_cancelled: false,
         };
         let request = || self.authorize(self.http.post(format!("{}/v1/events", self.base))).json(&event);
-        self.call("creating an event", request).await
+        self.call(CREATING, request).await
     }
 
     /// Reads an event with its stock.
@@ -288,6 +297,19 @@ impl Shop {
             let answer = Answer::parse(status.as_u16(), false, None, &body);
             answer.detail.or(answer.slug).unwrap_or_default()
         };
+        // A proxy in front of the shop may answer with its own 5xx.
+        let may_be_ours = is_our_problem(&body) || (status.is_server_error() && status.as_u16() != 501);
+        if what == CREATING && !may_be_ours {
+            return Err(ShopError::AnotherServer {
+                base: without_password(&self.base),
+                status: status.as_u16(),
+            });
+        }
         Err(ShopError::Refused { what, status: status.as_u16(), detail })
     }
+}
+
+fn is_our_problem(body: &[u8]) -> bool {
+    let body: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    body["type"].as_str().is_some_and(|kind| kind.starts_with("/problems/"))
 }
