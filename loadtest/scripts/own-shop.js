@@ -106,8 +106,11 @@ function count(name, usual, least) {
 
 /** @param {string} text a JSON object, or one `Name: value` on each line @returns {string[][]} */
 function headersOf(text) {
-  if (text.trim().startsWith('{')) return Object.entries(JSON.parse(text)).map(([name, value]) => [name, String(value)]);
-  const pairs = text.split('\n').filter((line) => line.trim()).map((line) => line.split(/:(.*)/, 2));
-  if (pairs.some((pair) => pair.length < 2)) throw new Error('HEADERS is a JSON object, or one "Name: value" on each line');
-  return pairs;
+  try {
+    return Object.entries(JSON.parse(text)).map(([name, value]) => [name, String(value)]);
+  } catch {
+    const lines = text.split('\n').filter((line) => line.trim());
+    if (lines.every((line) => /^\s*[\w-]+\s*:/.test(line))) return lines.map((line) => line.split(/:(.*)/, 2));
+    throw new Error('HEADERS is a JSON object, or one "Name: value" on each line');
+  }
 }

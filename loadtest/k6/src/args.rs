@@ -66,6 +66,10 @@ pub struct RunArgs {
     #[arg(long, env = "LOADTEST_BUSY_LIMIT", value_name = "TIME", default_value = "20s", value_parser = time)]
     pub busy_limit: Duration,
 
+    /// The longest wait of a request with the tag `together` for the other VUs
+    #[arg(long, env = "LOADTEST_TOGETHER_LIMIT", value_name = "TIME", default_value = "10s", value_parser = time)]
+    pub together_limit: Duration,
+
     /// Stop the test if the process uses more memory than this (measured on Linux)
     #[arg(long, env = "LOADTEST_MEMORY_LIMIT_MIB", value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u32).range(64..))]
     pub memory_limit_mib: u32,

@@ -1,8 +1,8 @@
 //! The goose attack of a test: one goose user for each VU.
 //!
 //! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request` can send only
-//! one request at a time. So those of `http.batch` and `http.asyncRequest` use the user's client, and are then reported
-//! to goose as custom requests.
+//! one request at a time, and measures from its call. So the user sends those of `http.batch`, of `http.asyncRequest` and of a
+//! meeting point with their own client, and then reports them to goose as custom requests.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,14 +15,12 @@ use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
 use goose::goose::GooseResponse;
 use goose::prelude::*;
-use reqwest::{Client, Method, RequestBuilder};
+use reqwest::{Method, RequestBuilder};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
-use tower::util::MapResponseLayer;
 
 use crate::failure::{Exit, Failure};
-use crate::http::{Caller, Expected, Job, NoResponse, Queue, Reply, Users, is_expected, note_connection};
-use crate::options::HttpOptions;
+use crate::http::{Caller, Expected, Job, NoResponse, Queue, Reply, Users, is_expected};
 use crate::test::{self, Test, Worker};
 
 /// The methods that `GooseUser::request` accepts.
@@ -32,12 +30,10 @@ const METHODS: [Method; 6] =
 /// Starts goose on separate threads, and waits until all users are ready.
 pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Worker), Failure> {
     let failed = |why: String| Exit::Other.because(format!("goose: {why}"));
-    let client = client(&test.options().http).map_err(|error| failed(error.to_string()))?;
     let (ready, queues) = std::sync::mpsc::channel();
     let transaction = Transaction::new(Arc::new(move |user| {
         // goose would log each failed request a second time.
         log::set_max_level(log::LevelFilter::Off);
-        user.client = client.clone();
         let (queue, jobs) = mpsc::unbounded_channel();
         let _ = ready.send(queue);
         Box::pin(serve(user, jobs))
@@ -70,7 +66,7 @@ fn attack(users: usize, report_files: &[String], transaction: Transaction) -> Re
     config.no_print_metrics = true;
     config.no_telnet = true;
     config.quiet = 1;
-    // Each user replaces this client, so it need not load CA certificates.
+    // Each request replaces this client, so it need not load CA certificates.
     let unused = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
     // The other half of the processors is for the JavaScript.
     let threads = thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
@@ -86,24 +82,6 @@ fn attack(users: usize, report_files: &[String], transaction: Transaction) -> Re
     })
 }
 
-/// Builds the client that all users share. It does nothing that the metrics would not show.
-fn client(options: &HttpOptions) -> reqwest::Result<Client> {
-    let builder = || {
-        Client::builder()
-            .no_proxy()
-            .no_gzip()
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(reqwest::retry::never())
-            .http1_only()
-            .http1_title_case_headers()
-            .pool_max_idle_per_host(if options.closes_connections { 0 } else { usize::MAX })
-            .tls_danger_accept_invalid_certs(options.accepts_any_certificate)
-            .connector_layer(MapResponseLayer::new(note_connection))
-    };
-    // Plain HTTP must work on a machine without CA certificates.
-    builder().build().or_else(|_| builder().tls_certs_only([]).build())
-}
-
 async fn serve(
     user: &mut GooseUser,
     mut jobs: mpsc::UnboundedReceiver<Option<Box<Job>>>,
@@ -113,10 +91,11 @@ async fn serve(
         tokio::select! {
             job = jobs.recv() => {
                 let Some(job) = job.flatten() else { return Ok(()) };
-                if job.is_blocking && open.is_empty() && METHODS.contains(job.request.method()) {
+                let is_alone = job.is_blocking && job.departure.is_none() && open.is_empty();
+                if is_alone && METHODS.contains(job.request.method()) {
                     send_alone(user, *job).await?;
                 } else {
-                    open.push(Box::pin(send_concurrently(user.client.clone(), *job)));
+                    open.push(Box::pin(send_concurrently(*job)));
                 }
             }
             Some(sent) = open.next() => {
@@ -130,6 +109,7 @@ async fn serve(
 }
 
 async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
+    let unused = std::mem::replace(&mut user.client, job.client);
     let request = GooseRequest::builder()
         .name(job.name.as_deref().unwrap_or_default())
         .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
@@ -143,9 +123,11 @@ async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
             metric = Some(request);
             Ok(response?)
         });
-        let reply = pin!(Reply::receive(send, job.keeps_body));
+        let reply = pin!(Reply::receive(send, job.reading));
         answer(job.caller, job.not_before, reply, job.expected).await
     };
+    // The VU decides when its connection closes.
+    user.client = unused;
     // goose takes only 2xx for a success, and the script may expect other statuses.
     if let (Some(sent), Some(mut metric), Some(_)) = (sent, metric, &job.name) {
         if sent.is_expected {
@@ -158,10 +140,22 @@ async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
     Ok(())
 }
 
-async fn send_concurrently(client: Client, job: Job) -> Option<(Method, String, Sent)> {
-    let method = job.request.method().clone();
-    let send = async { Ok(client.execute(job.request).await?) };
-    let sent = answer(job.caller, job.not_before, Reply::receive(send, job.keeps_body), job.expected).await?;
+async fn send_concurrently(job: Job) -> Option<(Method, String, Sent)> {
+    let Job { mut request, client, reading, departure, .. } = job;
+    let method = request.method().clone();
+    let reply = pin!(async {
+        let (connecting, in_flight) = match departure {
+            Some(departure) => Some(Box::pin(departure.prepare(&client, &mut request)).await).unzip(),
+            None => (None, None),
+        };
+        let send = pin!(async {
+            let _open_until_the_headers = in_flight;
+            Ok(client.execute(request).await?)
+        });
+        let reply = Reply::receive(send, reading).await;
+        Reply { connecting: reply.connecting + connecting.unwrap_or_default(), ..reply }
+    });
+    let sent = answer(job.caller, job.not_before, reply, job.expected).await?;
     Some((method, job.name?, sent))
 }
 

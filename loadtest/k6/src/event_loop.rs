@@ -40,7 +40,9 @@ pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
     // The engine cannot remove a job without running it, and jobs may create more jobs than an interrupt ends.
     let is_empty =
         (0..INTERRUPTED_JOBS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
-    vu.events.take();
+    // As in k6, a request that was answered counts, and one in progress is cancelled.
+    vu.events.take().requests.into_iter().for_each(|request| request.transfer.cancel(&vu.test));
+    vu.outbox.held.take();
     is_empty
 }
 
@@ -48,11 +50,10 @@ fn run_next_event(call: &Call) -> Result<()> {
     let Call { vu, ctx, .. } = call;
     let due = vu.events.borrow().next_due();
     // Responses come first, or an interval of 0 ms would keep them waiting for ever.
-    let mut answered = vu.events.borrow_mut().take_answered(&vu.test);
-    vu.wait(due, || {
-        answered = answered.take().or_else(|| vu.events.borrow_mut().take_answered(&vu.test));
-        answered.is_some()
-    })?;
+    if vu.events.borrow().answered.is_empty() {
+        vu.wait(due, || !vu.events.borrow().answered.is_empty())?;
+    }
+    let answered = vu.events.borrow_mut().answered.pop_front();
     if let Some(AsyncRequest { transfer, resolve, reject }) = answered {
         return match api::response(call, transfer) {
             Ok(response) => resolve.restore(ctx)?.call((response,)),

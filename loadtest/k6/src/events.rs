@@ -1,6 +1,6 @@
 //! [`Events`]: the timers, asynchronous requests and rejected promises of one VU. `event_loop` runs them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use rquickjs::{Function, Persistent, Value};
@@ -16,7 +16,10 @@ pub(crate) struct Events {
     /// By due time and id.
     timers: BTreeMap<(Instant, u32), Timer>,
     last_timer_id: u32,
+    /// The requests in progress.
     pub(crate) requests: Vec<AsyncRequest>,
+    /// The requests that have ended and whose promises are not settled yet, the oldest first.
+    pub(crate) answered: VecDeque<AsyncRequest>,
     /// Promises without a handler, and why they were rejected.
     rejections: Vec<(Saved, Saved)>,
 }
@@ -37,7 +40,7 @@ pub(crate) struct AsyncRequest {
 
 impl Events {
     pub(crate) fn pending(&self) -> usize {
-        self.timers.len() + self.requests.len()
+        self.timers.len() + self.requests.len() + self.answered.len()
     }
 
     pub(crate) fn set_timer(&mut self, timer: Timer) -> u32 {
@@ -70,9 +73,9 @@ impl Events {
         self.timers.first_key_value().map(|(key, _)| key.0)
     }
 
-    pub(crate) fn take_answered(&mut self, test: &Test) -> Option<AsyncRequest> {
-        let at = self.requests.iter_mut().position(|request| request.transfer.advance(test))?;
-        Some(self.requests.remove(at))
+    /// Handles the replies that have come: counts them, stores their cookies, and follows their redirects.
+    pub(crate) fn advance_requests(&mut self, test: &Test) {
+        self.answered.extend(self.requests.extract_if(.., |request| request.transfer.advance(test)));
     }
 
     pub(crate) fn take_first_timer(&mut self) -> Option<Timer> {

@@ -9,6 +9,7 @@ use rquickjs::Value;
 use crate::api;
 use crate::failure::Failure;
 use crate::load::Load;
+use crate::meeting::Event;
 use crate::metrics::{BuiltIn, ms};
 use crate::options::Executor;
 use crate::schedule::Assignment;
@@ -59,17 +60,25 @@ impl Runner<'_, '_> {
         if test.options().scenarios.iter().any(|scenario| !scenario.env.is_empty()) {
             script.attempt(|| api::set_env(test, &script.ctx, &scenario.env))?;
         }
+        let (id, has_arrivals) = (script.vu.id, matches!(scenario.executor, Executor::Arrivals(_)));
         for window in &assignment.windows {
             test.sleep_until(load.start + window.start)?;
             while let Some(number) = self.claim(index, load.start + window.end) {
+                if has_arrivals {
+                    test.meetings.expect(index, id, window.start);
+                }
                 test.counts.active_vus.fetch_add(1, Relaxed);
                 let result = self.iterate(index, number, load.start + assignment.deadline);
                 test.counts.active_vus.fetch_sub(1, Relaxed);
                 load.scenarios[index].ended.fetch_add(1, Relaxed);
-                if matches!(scenario.executor, Executor::Arrivals(_)) {
+                if has_arrivals {
+                    test.report(Some(index), id, Event::Left);
                     load.scenarios[index].pool.release();
                 }
                 result?;
+            }
+            if !has_arrivals {
+                test.report(Some(index), id, Event::Left);
             }
         }
         Ok(())
@@ -89,7 +98,7 @@ impl Runner<'_, '_> {
     }
 
     fn iterate(&mut self, scenario: usize, of_scenario: u64, deadline: Instant) -> Result<(), Failure> {
-        let Self { test, script, .. } = *self;
+        let Self { test, load, script, .. } = *self;
         let (vu, options) = (&script.vu, test.options());
         let (of_vu, of_vu_in_scenario) = (self.iterations.iter().sum(), self.iterations[scenario]);
         self.iterations[scenario] += 1;
@@ -99,7 +108,12 @@ impl Runner<'_, '_> {
             vu.jar.borrow_mut().clear();
         }
         let began = Instant::now();
-        match script.call(&options.scenarios[scenario].exec, self.data.clone(), deadline) {
+        let result = script.call(&options.scenarios[scenario].exec, self.data.clone(), deadline);
+        if options.http.closes_connections_after_iteration {
+            vu.outbox.connections.take();
+        }
+        test.report(Some(scenario), vu.id, Event::IterationEnded { began: began - load.start });
+        match result {
             // k6 counts the iteration that aborts the test as complete.
             Err(Ended::Interrupted) if !vu.has_aborted.get() => {
                 test.counts.interrupted.fetch_add(1, Relaxed);

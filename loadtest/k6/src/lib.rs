@@ -13,8 +13,9 @@
 //! | | `attack`, `monitor` | run the goose users; show the progress, and stop a test early |
 //! | JavaScript | `script`, `event_loop` | load and call the script |
 //! | | `api`, `summary` | the modules and globals that a script uses; the report, which a script can change |
-//! | one VU | `vu`, `events`, `transfer` | its state, its pending work, and a request with its redirects |
+//! | one VU | `vu`, `events`, `transfer`, `outbox` | its state, its pending work, a request with its redirects, and its connections |
 //! | shared state | `test` | what all threads share |
+//! | | `meeting` | holds the requests with the tag `together` until all VUs have one |
 //! | | `load`, `pool`, `http` | the running scenarios, their free VUs, and the queues to the goose users |
 //! | the plan | `schedule` | computes which VU works when |
 //! | | `options`, `threshold`, `args`, `field` | read the options, the thresholds and the flags |
@@ -34,9 +35,11 @@ mod http;
 mod life_cycle;
 mod limits;
 mod load;
+mod meeting;
 mod metrics;
 mod monitor;
 mod options;
+mod outbox;
 mod pool;
 mod scenarios;
 mod schedule;

@@ -23,5 +23,7 @@ pub(crate) const JS_STACK_BYTES: usize = 3 * MIB;
 pub(crate) const THREAD_STACK_BYTES: usize = JS_STACK_BYTES + MIB;
 /// Timers and asynchronous requests of one VU.
 pub(crate) const PENDING_EVENTS: usize = 10_000;
-/// Request names in the report of goose, which keeps histograms for each.
+/// The time for which a group of requests waits for a connection to open. Linux repeats a lost attempt after 1 and 3 seconds.
+pub(crate) const MEETING_CONNECT: Duration = Duration::from_secs(5);
+/// Request names in the report of goose, which keeps histograms for each, and meeting points in the summary.
 pub(crate) const REPORT_NAMES: usize = 100;

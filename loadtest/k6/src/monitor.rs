@@ -1,5 +1,5 @@
-//! Watches a test from outside: shows the progress, samples the VUs, and stops the test for a signal, for too much
-//! memory, or for a threshold with `abortOnFail`.
+//! Watches a test from outside: shows the progress, samples the VUs, ends the wait at a meeting point, and stops the test for
+//! a signal, for too much memory, or for a threshold with `abortOnFail`.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -44,6 +44,9 @@ pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() 
         }
         if test.took.get().is_some() {
             continue;
+        }
+        if let Some(load) = test.load.get() {
+            test.meetings.send_late(test.users(), load.start.elapsed(), test.args.together_limit);
         }
         show_progress(test);
         if test.elapsed().as_secs() > second {

@@ -24,6 +24,7 @@ pub(crate) fn start_vus(
         let (in_init, all_ready) = mpsc::channel::<()>();
         for assignments in vus.by_ref().take(at_once) {
             let (id, in_init) = (test.counts.vus.fetch_add(1, Relaxed) + 1, in_init.clone());
+            expect_at_meetings(test, id, &assignments);
             threads.push(executor::start_vu(test, id, assignments, move |_| drop(in_init))?);
         }
         drop(in_init);
@@ -32,6 +33,15 @@ pub(crate) fn start_vus(
         test.check()?;
     }
     Ok(())
+}
+
+/// A VU of an arrival rate is left out: it runs only while it has an iteration.
+fn expect_at_meetings(test: &Test, id: usize, assignments: &[Assignment]) {
+    for &Assignment { scenario, ref windows, .. } in assignments {
+        if !matches!(test.options().scenarios[scenario].executor, Executor::Arrivals(_)) {
+            windows.iter().for_each(|window| test.meetings.expect(scenario, id, window.start));
+        }
+    }
 }
 
 /// Lets all VUs begin.

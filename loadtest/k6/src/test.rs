@@ -17,6 +17,7 @@ use crate::failure::{Exit, Failure};
 use crate::http::{Hook, Users};
 use crate::limits;
 use crate::load::Load;
+use crate::meeting::{Event, Meetings, Scenario};
 use crate::metrics::{BuiltIn, Metrics};
 use crate::options::Options;
 use crate::sources::Sources;
@@ -29,6 +30,7 @@ pub(crate) struct Test {
     pub(crate) metrics: Mutex<Metrics>,
     /// The elements of each `SharedArray`, as JSON.
     pub(crate) shared_arrays: Mutex<HashMap<String, Arc<[String]>>>,
+    pub(crate) meetings: Meetings,
     pub(crate) counts: Counts,
     pub(crate) is_marked_failed: AtomicBool,
     pub(crate) bar: ProgressBar,
@@ -67,6 +69,7 @@ impl Test {
             hook,
             metrics: Mutex::new(Metrics::new()),
             shared_arrays: Mutex::default(),
+            meetings: Meetings::default(),
             counts: Counts::default(),
             is_marked_failed: AtomicBool::new(false),
             options: OnceLock::new(),
@@ -141,6 +144,16 @@ impl Test {
             let Some(rest) = time.checked_duration_since(Instant::now()) else { return Ok(()) };
             thread::park_timeout(rest);
         }
+    }
+
+    /// Tells the meeting points of a scenario what a VU has done.
+    pub(crate) fn report(&self, scenario: Scenario, vu: usize, event: Event) {
+        // After a stop, the VUs end one by one. That must not complete a group. `teardown` still runs.
+        if scenario.is_some() && self.check().is_err() {
+            return;
+        }
+        let now = self.load.get().map(|load| load.start.elapsed()).unwrap_or_default();
+        self.meetings.report(self.users(), scenario, vu, event, now);
     }
 
     /// Adds samples that belong to no VU.

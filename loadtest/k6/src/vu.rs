@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,9 @@ use crate::events::Events;
 use crate::failure::Failure;
 use crate::http::{Expected, Jar};
 use crate::limits;
+use crate::meeting::Event;
 use crate::metrics::{BuiltIn, Metrics, Tags};
+use crate::outbox::Outbox;
 use crate::test::Test;
 
 /// The engine polls after 10,000 jumps and calls. A thread with few polls has only waited for a processor.
@@ -29,6 +32,7 @@ pub(crate) struct Vu {
     pub(crate) is_in_init: Cell<bool>,
     pub(crate) iteration: Cell<Option<Iteration>>,
     pub(crate) tags: RefCell<BTreeMap<String, String>>,
+    pub(crate) outbox: Rc<Outbox>,
     pub(crate) jar: Jar,
     /// The jar that the parameters of a request name, while they are read.
     pub(crate) selected_jar: Cell<Option<Jar>>,
@@ -73,6 +77,7 @@ impl Vu {
             is_in_init: Cell::new(true),
             iteration: Cell::default(),
             tags: RefCell::default(),
+            outbox: Rc::new(Outbox { vu_id: id, ..Outbox::default() }),
             jar: Jar::default(),
             selected_jar: Cell::default(),
             expected: RefCell::new(Some([200..=399].into())),
@@ -120,7 +125,7 @@ impl Vu {
         self.busy_polls.get() >= BUSY_POLLS_MIN && self.busy_since.get().elapsed() > self.test.args.busy_limit
     }
 
-    /// Parks the thread until `is_ready` returns true, or until the time has come.
+    /// Parks the thread until `is_ready` returns true, or until the time has come. Asynchronous requests continue meanwhile.
     pub(crate) fn wait(
         &self,
         until: Option<Instant>,
@@ -131,6 +136,8 @@ impl Vu {
             let now = Instant::now();
             self.check(now)?;
             self.busy_polls.set(0);
+            self.arrive_at_meeting_points();
+            self.events.borrow_mut().advance_requests(&self.test);
             if now >= wake || is_ready() {
                 return Ok(());
             }
@@ -163,6 +170,14 @@ impl Vu {
 
     pub(crate) fn record(&self, samples: &[(BuiltIn, f64)]) {
         self.record_with(&[], |metrics, tags| metrics.add_built_in(samples, tags));
+    }
+
+    fn arrive_at_meeting_points(&self) {
+        let held = self.outbox.held.take();
+        if !held.is_empty() {
+            let scenario = self.iteration.get().map(|iteration| iteration.scenario);
+            self.test.report(scenario, self.id, Event::Arrived(held));
+        }
     }
 
     fn check(&self, now: Instant) -> Result<(), Interrupted> {

@@ -8,6 +8,7 @@ use super::call::{Call, members, text};
 use super::{body, cookies, params, response};
 use crate::events::AsyncRequest;
 use crate::http::Jar;
+use crate::limits;
 use crate::transfer::{Params, Transfer};
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
@@ -42,19 +43,20 @@ fn three_from<'js>(call: &Call<'js>, first: usize) -> [Value<'js>; 3] {
 }
 
 fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Value<'js>> {
-    let mut transfer = Transfer::start(
-        &call.vu.test,
-        call.vu.id,
-        Params { is_blocking: true, ..params::read(call, method, args)? },
-    );
+    let params = params::read(call, method, args)?;
+    let is_blocking = call.vu.events.borrow().requests.is_empty();
+    let mut transfer = Transfer::start(&call.vu.test, &call.vu.outbox, Params { is_blocking, ..params });
     call.vu.wait(None, || transfer.advance(&call.vu.test))?;
     response(call, transfer)
 }
 
 fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.check_room_for_event()?;
-    let transfer =
-        Transfer::start(&call.vu.test, call.vu.id, params::read(call, &call.text(0)?, three_from(call, 1))?);
+    let transfer = Transfer::start(
+        &call.vu.test,
+        &call.vu.outbox,
+        params::read(call, &call.text(0)?, three_from(call, 1))?,
+    );
     let (promise, resolve, reject) = call.ctx.promise()?;
     let [resolve, reject] = [resolve, reject].map(|function| Persistent::save(&call.ctx, function));
     call.vu.events.borrow_mut().requests.push(AsyncRequest { transfer, resolve, reject });
@@ -78,13 +80,18 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let (vu, options) = (&call.vu, &call.vu.test.options().http);
     let (mut open, mut ended): (Vec<(String, Transfer)>, _) = (Vec::new(), Vec::new());
     while !(queue.is_empty() && open.is_empty()) {
-        let has_room = |url: &str| {
+        let has_room = |params: &Params| {
+            // The requests for a meeting point leave at once, however many they are.
+            if params.meeting_point().is_some() {
+                return open.len() < limits::PENDING_EVENTS;
+            }
+            let url = &params.url;
             let to_host =
                 open.iter().filter(|(_, other)| other.first_url.split('/').nth(2) == url.split('/').nth(2));
             open.len() < options.batch && to_host.count() < options.batch_per_host
         };
-        match queue.iter().position(|(_, params)| has_room(&params.url)).and_then(|at| queue.remove(at)) {
-            Some((key, params)) => open.push((key, Transfer::start(&vu.test, vu.id, params))),
+        match queue.iter().position(|(_, params)| has_room(params)).and_then(|at| queue.remove(at)) {
+            Some((key, params)) => open.push((key, Transfer::start(&vu.test, &vu.outbox, params))),
             None => vu.wait(None, || {
                 let before = ended.len();
                 ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));

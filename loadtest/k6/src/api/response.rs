@@ -45,9 +45,6 @@ const MEMBERS: [(&str, Member); 11] = [
 
 pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<Value<'js>> {
     let Transfer { params, reply, .. } = &mut transfer;
-    reply
-        .decompress()
-        .map_err(|name| call.unsupported(format!("a response with `Content-Encoding: {name}`")))?;
     if let Some(error) = &reply.error {
         // A query may contain a token.
         let url = without_login(params.url.split('?').next().unwrap_or_default());

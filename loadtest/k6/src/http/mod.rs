@@ -3,11 +3,16 @@
 //! A VU passes each single [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`]. `transfer` is
 //! the side of the VU, and `attack` the side of goose.
 
+mod connections;
+mod departure;
+mod encoding;
 mod reply;
 mod request;
 mod users;
 
-pub(crate) use self::reply::{NoResponse, Reply, note_connection};
+pub(crate) use self::connections::{Connection, Connections};
+pub(crate) use self::departure::{Departure, Evidence};
+pub(crate) use self::reply::{NoResponse, Reading, Reply};
 pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
 pub use self::request::{Hook, Request};
 pub(crate) use self::users::{Caller, Job, Queue, Users};

@@ -2,19 +2,20 @@
 
 use std::cell::Cell;
 use std::error::Error;
-use std::io::{self, Read as _};
+use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use reqwest::header::{CONTENT_ENCODING, HeaderMap};
+use reqwest::header::{HeaderMap, HeaderValue, LOCATION};
 use reqwest::{Response, Version};
 
+use super::encoding::{self, Encoding};
 use super::request::size_of_headers;
 use crate::limits;
 
 tokio::task_local! {
     /// When the request in progress got a new connection.
-    static CONNECTED: Cell<Instant>;
+    static CONNECTED: Cell<Option<Instant>>;
 }
 
 #[derive(Default)]
@@ -27,6 +28,8 @@ pub(crate) struct Reply {
     pub(crate) size: usize,
     pub(crate) remote: Option<SocketAddr>,
     pub(crate) error: Option<NoResponse>,
+    /// Whether the server has closed a kept-alive connection instead of answering. It may not have seen the request.
+    pub(crate) had_stale_connection: bool,
     pub(crate) connecting: Duration,
     pub(crate) waiting: Duration,
     pub(crate) receiving: Duration,
@@ -36,31 +39,55 @@ pub(crate) struct Reply {
 pub(crate) struct NoResponse {
     pub(crate) code: u16,
     pub(crate) text: String,
+    /// Whether the server has closed the connection.
+    is_hang_up: bool,
+}
+
+/// What is needed of the body of a response.
+#[derive(Clone, Copy)]
+pub(crate) struct Reading {
+    pub(crate) keeps_body: bool,
+    /// Whether the script gets the body. As in k6, a body that it discards may be corrupt.
+    pub(crate) unpacks: bool,
+    /// The body of a redirect that is followed does not matter.
+    pub(crate) follows_redirect: bool,
 }
 
 /// Is called by the HTTP client with each new connection. k6 does not count the time until then as part of a request.
-pub(crate) fn note_connection<T>(connection: T) -> T {
+pub(super) fn note_connection<T>(connection: T) -> T {
     // If the request has meanwhile got an idle connection, this runs in another task.
-    let _ = CONNECTED.try_with(|time| time.set(Instant::now()));
+    let _ = CONNECTED.try_with(|time| time.set(Some(Instant::now())));
     connection
+}
+
+/// Returns the result of a request, and when it got a new connection, if it did.
+pub(super) async fn watching_connection<T>(request: impl Future<Output = T>) -> (T, Option<Instant>) {
+    CONNECTED.scope(Cell::new(None), async { (request.await, CONNECTED.with(Cell::get)) }).await
 }
 
 impl Reply {
     pub(crate) async fn receive(
         send: impl Future<Output = Result<Response, NoResponse>>,
-        keeps_body: bool,
+        reading: Reading,
     ) -> Self {
         let began = Instant::now();
-        let (response, connected) =
-            CONNECTED.scope(Cell::new(began), async { (send.await, CONNECTED.with(Cell::get)) }).await;
+        let (response, connected) = watching_connection(send).await;
         let answered = Instant::now();
-        let reply = async { Self::read(response?, keeps_body).await }.await.unwrap_or_else(Self::from);
+        let is_stale = connected.is_none() && response.as_ref().is_err_and(|error| error.is_hang_up);
+        let reply = async { Self::read(response?, reading).await }.await.unwrap_or_else(Self::from);
+        let connected = connected.unwrap_or(began);
         Self {
+            had_stale_connection: is_stale,
             connecting: connected - began,
             waiting: answered - connected,
             receiving: answered.elapsed(),
             ..reply
         }
+    }
+
+    /// Returns where a redirect leads.
+    pub(crate) fn location(&self) -> Option<&HeaderValue> {
+        self.headers.get(LOCATION).filter(|_| matches!(self.status, 301..=303 | 307 | 308))
     }
 
     pub(crate) fn duration(&self) -> Duration {
@@ -75,28 +102,7 @@ impl Reply {
         }
     }
 
-    /// Unpacks the body. Returns the encoding if it is not supported.
-    pub(crate) fn decompress(&mut self) -> Result<(), String> {
-        let encoding = self.headers.get(CONTENT_ENCODING).filter(|_| !self.body.is_empty());
-        let reader: Box<dyn io::Read> = match encoding.and_then(|name| name.to_str().ok()) {
-            Some("gzip") => Box::new(flate2::read::MultiGzDecoder::new(&self.body[..])),
-            Some("deflate") => Box::new(flate2::read::ZlibDecoder::new(&self.body[..])),
-            Some(other @ ("br" | "zstd")) => return Err(other.to_owned()),
-            _ => return Ok(()),
-        };
-        let mut body = Vec::new();
-        let read = reader.take(limits::DATA_BYTES as u64 + 1).read_to_end(&mut body);
-        match read {
-            Ok(size) if size <= limits::DATA_BYTES => self.body = body,
-            Ok(_) => self.error = Some(NoResponse::too_large()),
-            Err(error) => {
-                self.error = Some(NoResponse { code: 1701, text: format!("cannot unpack the body: {error}") })
-            }
-        }
-        Ok(())
-    }
-
-    async fn read(mut response: Response, keeps_body: bool) -> Result<Self, NoResponse> {
+    async fn read(mut response: Response, reading: Reading) -> Result<Self, NoResponse> {
         let status = response.status();
         let status_line = "HTTP/1.1 200 \r\n".len() + status.canonical_reason().map_or(0, str::len);
         let mut reply = Self {
@@ -109,14 +115,31 @@ impl Reply {
         };
         while let Some(chunk) = response.chunk().await? {
             reply.size += chunk.len();
-            if keeps_body {
+            if reading.keeps_body {
                 reply.body.extend_from_slice(&chunk);
             }
             if reply.body.len() > limits::DATA_BYTES {
                 return Err(NoResponse::too_large());
             }
         }
+        let has_body = !matches!(reply.status, 100..=199 | 204 | 304);
+        let is_followed = reading.follows_redirect && reply.location().is_some();
+        let encodings = encoding::encodings(&reply.headers);
+        if reading.unpacks && has_body && !is_followed && !encodings.is_empty() {
+            reply.body = unpack(reply.body, encodings).await?;
+        }
         Ok(reply)
+    }
+}
+
+/// Unpacks on another thread, because this one measures the times of other requests.
+async fn unpack(body: Vec<u8>, encodings: Vec<Encoding>) -> Result<Vec<u8>, NoResponse> {
+    let unpacked =
+        tokio::task::spawn_blocking(move || encoding::unpack(body, &encodings, limits::DATA_BYTES));
+    match unpacked.await.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
+        Ok(body) if body.len() > limits::DATA_BYTES => Err(NoResponse::too_large()),
+        Ok(body) => Ok(body),
+        Err(error) => Err(NoResponse::new(1701, format!("cannot unpack the body: {error}"))),
     }
 }
 
@@ -129,8 +152,12 @@ impl From<NoResponse> for Reply {
 impl NoResponse {
     pub(crate) const INVALID_URL: u16 = 1020;
 
+    pub(crate) fn new(code: u16, text: impl ToString) -> Self {
+        Self { code, text: text.to_string(), is_hang_up: false }
+    }
+
     pub(crate) fn other(text: impl ToString) -> Self {
-        Self { code: 1000, text: text.to_string() }
+        Self::new(1000, text)
     }
 
     fn too_large() -> Self {
@@ -146,14 +173,18 @@ impl From<reqwest::Error> for NoResponse {
         let error = error.without_url();
         let causes =
             || std::iter::successors(Some::<&(dyn Error + 'static)>(&error), |&error| error.source());
+        let kind = causes().find_map(|cause| cause.downcast_ref()).map(io::Error::kind);
+        let is_cut =
+            causes().filter_map(|cause| cause.downcast_ref()).any(hyper::Error::is_incomplete_message);
+        let is_hang_up = !error.is_connect() && !error.is_timeout() && (is_cut || kind.is_some());
         // Scripts compare with these texts of k6.
-        let (code, text) = match causes().find_map(|cause| cause.downcast_ref()).map(io::Error::kind) {
+        let (code, text) = match kind {
             _ if error.is_timeout() => (1050, "request timeout"),
             Some(io::ErrorKind::ConnectionRefused) => (1212, "dial: connection refused"),
             Some(io::ErrorKind::ConnectionReset) => (1220, "read: connection reset by peer"),
             _ if causes().any(|cause| cause.to_string() == "dns error") => (1101, "lookup: no such host"),
-            _ => return Self::other(causes().last().unwrap_or(&error)),
+            _ => (1000, &*causes().last().unwrap_or(&error).to_string()),
         };
-        Self { code, text: text.to_owned() }
+        Self { is_hang_up, ..Self::new(code, text) }
     }
 }

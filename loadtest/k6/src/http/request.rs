@@ -34,8 +34,16 @@ pub trait Hook: Send + Sync {
     fn reads_body(&self, _request: &Request) -> bool {
         false
     }
-    /// Is called after [`Hook::after`] with the body as it has arrived, if [`Hook::reads_body`] says so.
+    /// Is called after [`Hook::after`] with the body, if [`Hook::reads_body`] says so.
     fn after_body(&self, _request: &Request, _status: u16, _body: &[u8]) {}
+}
+
+impl Request {
+    /// Whether a second copy does no harm. This is the rule of Go's HTTP client, which k6 uses.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        matches!(self.method, Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE)
+            || ["idempotency-key", "x-idempotency-key"].iter().any(|name| self.headers.contains_key(*name))
+    }
 }
 
 pub(crate) fn is_expected(expected: &Expected, status: u16) -> bool {

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use super::reply::Reply;
+use super::departure::Departure;
+use super::reply::{Reading, Reply};
 use super::request::Expected;
 use crate::limits;
 
@@ -25,10 +26,14 @@ pub(crate) struct Users {
 /// One request for a goose user.
 pub(crate) struct Job {
     pub(crate) request: reqwest::Request,
-    pub(crate) keeps_body: bool,
+    /// The client that has the connection for it.
+    pub(crate) client: reqwest::Client,
+    pub(crate) reading: Reading,
     /// Whether the VU waits for this request alone.
     pub(crate) is_blocking: bool,
     pub(crate) not_before: Option<Instant>,
+    /// Its part in a group that is sent at the same moment.
+    pub(crate) departure: Option<Departure>,
     /// The name in goose's report, if it writes one.
     pub(crate) name: Option<String>,
     pub(crate) expected: Option<Expected>,

@@ -20,9 +20,9 @@ use crate::threshold::{self, Threshold};
 /// The options that a `K6_…` variable can set.
 const VARIABLES: &str = "vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
     maxRedirects userAgent batch batchPerHost insecureSkipTLSVerify throw noConnectionReuse noCookiesReset \
-    minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit systemTags";
+    noVUConnectionReuse minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit systemTags";
 const UNSUPPORTED: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment executionSegmentSequence \
-    hosts httpDebug linger localIPs noVUConnectionReuse out paused tlsAuth tlsCipherSuites tlsVersion";
+    hosts httpDebug linger localIPs out paused tlsAuth tlsCipherSuites tlsVersion";
 const TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
 
 pub(crate) struct Options {
@@ -53,6 +53,7 @@ pub(crate) struct HttpOptions {
     pub(crate) discards_bodies: bool,
     pub(crate) keeps_cookies: bool,
     pub(crate) closes_connections: bool,
+    pub(crate) closes_connections_after_iteration: bool,
     pub(crate) accepts_any_certificate: bool,
 }
 
@@ -120,6 +121,9 @@ impl HttpOptions {
             discards_bodies: root.take("discardResponseBodies", Field::flag)?.unwrap_or(false),
             keeps_cookies: root.take("noCookiesReset", Field::flag)?.unwrap_or(false),
             closes_connections: root.take("noConnectionReuse", Field::flag)?.unwrap_or(false),
+            closes_connections_after_iteration: root
+                .take("noVUConnectionReuse", Field::flag)?
+                .unwrap_or(false),
             accepts_any_certificate: root.take("insecureSkipTLSVerify", Field::flag)?.unwrap_or(false),
         })
     }

@@ -16,8 +16,10 @@ pub(super) fn export(data: &Value) -> String {
     });
     let mut export =
         json!({ "metrics": Value::from_iter(metrics), "root_group": by_name(&data["root_group"]) });
-    if let Some(setup) = data.get("setup_data") {
-        export["setup_data"] = setup.clone();
+    for name in ["setup_data", "meeting_points"] {
+        if let Some(member) = data.get(name) {
+            export[name] = member.clone();
+        }
     }
     format!("{export:#}\n")
 }

@@ -1,6 +1,7 @@
 //! The summary of a test: the data that `handleSummary` receives, and the files and the text that are made from it.
 
 mod json;
+mod meetings;
 pub(crate) mod text;
 
 use std::path::Path;
@@ -45,6 +46,10 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     if let Some(setup) = test.load.get().and_then(|load| load.data.as_ref()?.parse().ok()) {
         data["setup_data"] = setup;
     }
+    let meeting_points = meetings::data(test);
+    if !meeting_points.is_empty() {
+        data["meeting_points"] = meeting_points.into();
+    }
     data
 }
 
@@ -56,6 +61,7 @@ pub(crate) fn write(test: &Test, data: Value, verdicts: &[Verdict], custom: Opti
             test.log("ERRO", format!("cannot write the summary to {}: {error}", path.display()));
         }
     };
+    meetings::warnings(&data).into_iter().for_each(|warning| test.warn(warning));
     let mut stdout = if custom.is_none() { text::summary(&data, verdicts) } else { String::new() };
     for (destination, content) in custom.unwrap_or_default() {
         match destination.as_str() {

@@ -5,6 +5,7 @@
 use serde_json::{Value, json};
 
 use super::json::{members, name_of};
+use super::meetings;
 use crate::metrics::BUILT_IN;
 use crate::threshold::Verdict;
 
@@ -31,6 +32,7 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict]) -> String {
                 &format!("    {} '{}' {}={value}\n", mark(*is_met), threshold.source, threshold.stat_name);
         }
     }
+    text += &meetings::text(data);
     text += "\n  █ TOTAL RESULTS\n";
     if let Some(all) = data["metrics"].get("checks") {
         text += &format!("\n{}\n{}", check_totals(data, &all["values"]), checks(&data["root_group"], "    "));
@@ -50,7 +52,7 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict]) -> String {
 /// Returns all checks and all metrics, for `textSummary`.
 pub(crate) fn plain(data: &Value, indent: &str) -> String {
     let checks = checks(&data["root_group"], &format!("{indent}    "));
-    format!("{checks}\n{}", metrics(data, &format!("{indent}  "), |_| true))
+    format!("{checks}\n{}{}", metrics(data, &format!("{indent}  "), |_| true), meetings::text(data))
 }
 
 /// Returns each threshold as a test case, for `jUnit`.

@@ -1,9 +1,12 @@
 //! k6 scripts: beside the real k6, with bad input, and with a real shop.
 
 mod audited;
+mod connections;
 mod input;
+mod own_shop;
 mod parity;
 mod shop;
+mod together;
 
 use std::io::Write as _;
 use std::time::Duration;

@@ -1,0 +1,177 @@
+//! [`Gathering`]: decides when the waiting requests of one scenario leave. Pure: times count from the start of the scenarios.
+//!
+//! The requests with the same value of the tag form a group. It leaves when no running VU can still join it: each one waits
+//! in this or another group, or has run a whole iteration since the group began to wait.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+pub(super) struct Gathering<T> {
+    vus: HashMap<usize, Member>,
+    /// The oldest first.
+    groups: Vec<Group<T>>,
+}
+
+#[derive(Default)]
+struct Member {
+    /// When each time begins in which the VU runs iterations. It is running once the first of them has begun.
+    starts: VecDeque<Duration>,
+    /// The number of groups in which it waits.
+    groups: usize,
+}
+
+pub(super) struct Group<T> {
+    pub(super) name: String,
+    /// Each with its VU.
+    pub(super) requests: Vec<(usize, T)>,
+    since: Duration,
+    waiting: HashSet<usize>,
+    /// The VUs that have run a whole iteration without joining: they fail before, or have other work.
+    absent: HashSet<usize>,
+}
+
+impl<T> Default for Gathering<T> {
+    fn default() -> Self {
+        Self { vus: HashMap::new(), groups: Vec::new() }
+    }
+}
+
+impl<T> Gathering<T> {
+    /// Notes that a VU runs from `start` on. The plan says so, because its thread may wake later than the others.
+    pub(super) fn expect(&mut self, vu: usize, start: Duration) {
+        self.vus.entry(vu).or_default().starts.push_back(start);
+    }
+
+    /// Notes that a VU has ended its iterations, until its next start.
+    pub(super) fn dismiss(&mut self, vu: usize) {
+        self.vus.entry(vu).or_default().starts.pop_front();
+    }
+
+    pub(super) fn arrive(&mut self, vu: usize, name: String, request: T, now: Duration) {
+        let at = self.groups.iter().position(|group| group.name == name).unwrap_or_else(|| {
+            let (requests, waiting, absent) = Default::default();
+            self.groups.push(Group { name, requests, since: now, waiting, absent });
+            self.groups.len() - 1
+        });
+        self.groups[at].requests.push((vu, request));
+        if self.groups[at].waiting.insert(vu) {
+            self.vus.entry(vu).or_default().groups += 1;
+        }
+    }
+
+    /// Notes the end of an iteration. Requests that it has left behind are dropped.
+    pub(super) fn end_iteration(&mut self, vu: usize, began: Duration) {
+        for group in &mut self.groups {
+            if group.waiting.remove(&vu) {
+                group.requests.retain(|request| request.0 != vu);
+                self.vus.entry(vu).or_default().groups -= 1;
+            }
+            // An iteration that began earlier may have been in the previous group, and the next one will be in this one.
+            if began >= group.since {
+                group.absent.insert(vu);
+            }
+        }
+        self.groups.retain(|group| !group.requests.is_empty());
+    }
+
+    /// Removes a group that no VU can still join. Of several, the largest goes first: its VUs may then join the others.
+    pub(super) fn take_complete(&mut self, now: Duration) -> Option<Group<T>> {
+        let is_complete = |group: &Group<T>| {
+            self.vus.iter().all(|(vu, member)| {
+                let is_running = member.starts.front().is_some_and(|&start| start <= now);
+                !is_running || member.groups > 0 || group.absent.contains(vu)
+            })
+        };
+        let complete = self.groups.iter().enumerate().rev().filter(|(_, group)| is_complete(group));
+        let (at, _) = complete.max_by_key(|(_, group)| group.waiting.len())?;
+        Some(self.take(at))
+    }
+
+    /// Removes a group that has waited for `limit`.
+    pub(super) fn take_late(&mut self, now: Duration, limit: Duration) -> Option<Group<T>> {
+        self.groups.first().is_some_and(|oldest| oldest.since + limit <= now).then(|| self.take(0))
+    }
+
+    fn take(&mut self, at: usize) -> Group<T> {
+        let group = self.groups.remove(at);
+        group.waiting.iter().for_each(|&vu| self.vus.entry(vu).or_default().groups -= 1);
+        group
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn s(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// VUs 1 to 3 run from the start, and these have arrived in the first second.
+    fn three_vus(arrived: &[(usize, &str)]) -> Gathering<()> {
+        let mut gathering = Gathering::default();
+        (1..=3).for_each(|vu| gathering.expect(vu, s(0)));
+        arrived.iter().for_each(|&(vu, name)| gathering.arrive(vu, name.to_owned(), (), s(1)));
+        gathering
+    }
+
+    fn leaving(gathering: &mut Gathering<()>, now: u64) -> Option<Vec<usize>> {
+        gathering.take_complete(s(now)).map(|group| group.requests.iter().map(|request| request.0).collect())
+    }
+
+    #[test]
+    fn a_group_waits_for_each_running_vu_however_many_requests_it_has() {
+        let mut gathering = three_vus(&[(1, "buy"), (1, "buy"), (2, "buy")]);
+        assert_eq!(leaving(&mut gathering, 2), None);
+        gathering.arrive(3, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 1, 2, 3]));
+        gathering.arrive(1, "buy".to_owned(), (), s(3));
+        assert_eq!(leaving(&mut gathering, 3), None);
+    }
+
+    #[test]
+    fn a_vu_that_has_ended_is_missed_only_after_its_next_start() {
+        for (now, leaves) in [(4, true), (5, false)] {
+            let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
+            gathering.expect(3, s(5));
+            gathering.dismiss(3);
+            assert_eq!(leaving(&mut gathering, now).is_some(), leaves);
+        }
+    }
+
+    #[test]
+    fn a_vu_is_absent_only_after_a_whole_iteration() {
+        let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
+        gathering.end_iteration(3, s(0));
+        assert_eq!(leaving(&mut gathering, 2), None);
+        gathering.end_iteration(3, s(2));
+        assert_eq!(leaving(&mut gathering, 3), Some(vec![1, 2]));
+    }
+
+    #[test]
+    fn a_vu_that_has_skipped_a_meeting_point_waits_for_the_others_at_the_next() {
+        let mut gathering = three_vus(&[(3, "pay"), (1, "hold"), (2, "hold")]);
+        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 2]));
+        assert_eq!(leaving(&mut gathering, 2), None);
+        (1..=2).for_each(|vu| gathering.arrive(vu, "pay".to_owned(), (), s(3)));
+        assert_eq!(leaving(&mut gathering, 3), Some(vec![3, 1, 2]));
+    }
+
+    #[test]
+    fn the_request_of_a_failed_iteration_is_dropped_and_its_vu_is_awaited_again() {
+        let mut gathering = three_vus(&[(1, "buy"), (2, "buy")]);
+        gathering.end_iteration(2, s(0));
+        gathering.arrive(3, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut gathering, 2), None);
+        gathering.dismiss(2);
+        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 3]));
+    }
+
+    #[test]
+    fn the_limit_counts_from_the_first_request() {
+        let mut gathering = three_vus(&[(1, "buy")]);
+        gathering.arrive(2, "buy".to_owned(), (), s(9));
+        assert!(gathering.take_late(s(10), s(10)).is_none());
+        assert_eq!(gathering.take_late(s(11), s(10)).map(|group| group.requests.len()), Some(2));
+    }
+}

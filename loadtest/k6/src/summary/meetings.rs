@@ -1,0 +1,85 @@
+//! The evidence of the meeting points: as data for `handleSummary`, as text, and as warnings.
+
+use serde_json::{Value, json};
+
+use crate::metrics::ms;
+use crate::test::Test;
+
+pub(super) fn data(test: &Test) -> Vec<Value> {
+    test.meetings.describe(|scenario, name, evidence| {
+        json!({
+            "name": name,
+            "scenario": scenario.map(|index| &test.options().scenarios[index].name),
+            "groups": evidence.groups,
+            "incomplete_groups": evidence.incomplete_groups,
+            "requests": evidence.requests,
+            "sent": evidence.sent,
+            "within_ms": ms(evidence.spread),
+            "open_at_once": evidence.most_open,
+        })
+    })
+}
+
+/// Returns the section of the summary, which is empty without a meeting point.
+pub(super) fn text(data: &Value) -> String {
+    let lines = points(data).map(|point| format!("\n    {}\n    {}\n", title(point), evidence(point)));
+    let lines: String = lines.collect();
+    if lines.is_empty() { lines } else { format!("\n  █ MEETING POINTS\n{lines}") }
+}
+
+/// These go to the log, so that a script with its own summary shows them, too.
+pub(super) fn warnings(data: &Value) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for point in points(data) {
+        let title = title(point);
+        if count(point, "incomplete_groups") > 0 {
+            warnings.push(format!(
+                "meeting point {title}: {} of {} groups left before all VUs had come (--together-limit)",
+                point["incomplete_groups"], point["groups"]
+            ));
+        }
+        if !has_overlap(point) {
+            warnings.push(format!("meeting point {title}: no requests overlapped, so {PROVES_NOTHING}"));
+        }
+    }
+    warnings
+}
+
+const PROVES_NOTHING: &str = "this run proves nothing about a race";
+
+fn evidence(point: &Value) -> String {
+    let [groups, requests, sent, open] =
+        ["groups", "requests", "sent", "open_at_once"].map(|of| count(point, of));
+    let number = if sent == requests { sent.to_string() } else { format!("{sent} of {requests}") };
+    let noun = if requests == 1 { "request" } else { "requests" };
+    let ms = point["within_ms"].as_f64().unwrap_or_default();
+    let time = match groups {
+        _ if sent == 0 => String::new(),
+        1 => format!(" within {ms:.2} ms"),
+        _ => format!(" in {groups} groups, each within {ms:.2} ms"),
+    };
+    if has_overlap(point) {
+        format!("✓ {number} {noun} left{time}; {open} were open at once")
+    } else {
+        format!("! {number} {noun} left{time}; none overlapped, so {PROVES_NOTHING}")
+    }
+}
+
+fn title(point: &Value) -> String {
+    let name = &point["name"];
+    point["scenario"]
+        .as_str()
+        .map_or_else(|| name.to_string(), |scenario| format!("{name} of scenario {scenario}"))
+}
+
+fn has_overlap(point: &Value) -> bool {
+    count(point, "open_at_once") > 1
+}
+
+fn count(point: &Value, member: &str) -> u64 {
+    point[member].as_u64().unwrap_or_default()
+}
+
+fn points(data: &Value) -> impl Iterator<Item = &Value> {
+    data["meeting_points"].as_array().into_iter().flatten()
+}

@@ -1,0 +1,148 @@
+//! Connections, packed bodies and asynchronous requests, beside the real k6, with a server that writes its own bytes.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::parity::assert_same;
+use super::{echo_server, script};
+use crate::loadtest;
+
+async fn raw_server() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (url, hang_ups) = (format!("http://{}", listener.local_addr().unwrap()), Arc::default());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve(BufReader::new(stream), Arc::clone(&hang_ups)));
+        }
+    });
+    url
+}
+
+/// `/nth` answers with the number of the request on its connection. `/close` and `/reset` answer only the first one.
+async fn serve(mut stream: BufReader<TcpStream>, hang_ups: Arc<AtomicU32>) -> Option<()> {
+    for nth in 1.. {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            stream.read_line(&mut head).await.ok().filter(|&read| read > 0)?;
+        }
+        let header = |name: &str| head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+        let mut sent = vec![0; header("Content-Length").map_or(0, |length| length.parse().unwrap())];
+        stream.read_exact(&mut sent).await.ok()?;
+        let path: Vec<_> = head.split(' ').nth(1).unwrap().split('/').skip(1).collect();
+        let (mut status, mut headers) = ("200", String::new());
+        let body = match path[..] {
+            ["always-close"] | ["close" | "reset"] if nth > 1 || path[0] == "always-close" => {
+                hang_ups.fetch_add(1, SeqCst);
+                return (path[0] == "reset").then(|| stream.get_ref().set_zero_linger().unwrap());
+            }
+            ["close-in-body"] => {
+                hang_ups.fetch_add(1, SeqCst);
+                return stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nsold").await.ok();
+            }
+            ["hang-ups"] => hang_ups.swap(0, SeqCst).to_string().into_bytes(),
+            ["bytes", wanted, hex] => {
+                let encoding = header("Encoding").unwrap();
+                status = wanted;
+                headers = format!("Content-Encoding: {encoding}\r\nLocation: /landed\r\nSet-Cookie: a=b\r\n");
+                (0..hex.len())
+                    .step_by(2)
+                    .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
+                    .collect()
+            }
+            ["landed"] => b"landed".to_vec(),
+            _ => format!("{nth} {}", header("Connection").unwrap_or_default()).into_bytes(),
+        };
+        let answer = format!("HTTP/1.1 {status} OK\r\n{headers}Content-Length: {}\r\n\r\n", body.len());
+        let body = if head.starts_with("HEAD") { &[] } else { &body[..] };
+        stream.write_all(&[answer.as_bytes(), body].concat()).await.ok()?;
+    }
+    None
+}
+
+async fn same_file(name: &str) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts").join(name);
+    assert_same(&file, &format!("-e BASE_URL={}", raw_server().await), 0, |_| true).await;
+}
+
+async fn same_code(code: &str, server: &str, status: i32) {
+    assert_same(&script(code).path().join("s.js"), &format!("-e BASE_URL={server}"), status, |_| true).await;
+}
+
+#[tokio::test]
+async fn the_same_requests_are_repeated_when_the_server_closes_a_kept_alive_connection() {
+    same_file("stale.js").await;
+}
+
+#[tokio::test]
+async fn the_same_bodies_are_unpacked_and_the_same_are_failures() {
+    same_file("encodings.js").await;
+}
+
+#[tokio::test]
+async fn each_vu_has_its_own_connections() {
+    for option in ["", "noVUConnectionReuse: true", "noConnectionReuse: true"] {
+        // The VUs take turns, so a shared connection would always be free.
+        let code = format!(
+            "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 3, iterations: 2 }} }}, {option} }};
+             const nth = (tags) => http.get(`${{__ENV.BASE_URL}}/nth`, {{ tags }}).body;
+             export const setup = () => console.log('>> setup', nth());
+             export const teardown = () => console.log('>> teardown', nth());
+             export default () => {{
+               sleep(__VU / 20);
+               console.log('>>', __VU, __ITER, nth(), nth(), nth({{ together: 'a' }}));
+             }};"
+        );
+        same_code(&code, &raw_server().await, 0).await;
+    }
+}
+
+#[tokio::test]
+async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
+    let server = echo_server().await;
+    for ending in [
+        "sleep(2); throw 1",
+        "sleep(600)",
+        "for (;;)",
+        "for (const end = Date.now() + 2000; Date.now() < end; ); throw 1",
+    ] {
+        let code = format!(
+            "export const options = {{
+               scenarios: {{ a: {{ executor: 'per-vu-iterations', maxDuration: '3s', gracefulStop: '0s' }} }},
+               thresholds: {{ http_req_failed: ['rate==0'] }},
+             }};
+             export default () => {{
+               http.asyncRequest('GET', `${{__ENV.BASE_URL}}/?status=500`);
+               http.asyncRequest('GET', `${{__ENV.BASE_URL}}/?ms=600000`);
+               {ending};
+             }};"
+        );
+        let folder = script(&code);
+        let is_request = |fact: &str| fact.starts_with("http_req");
+        assert_same(&folder.path().join("s.js"), &format!("-e BASE_URL={server}"), 99, is_request).await;
+    }
+}
+
+#[tokio::test]
+async fn an_asynchronous_request_follows_its_redirect_and_stores_its_cookie_while_the_script_sleeps() {
+    let code = "export default () => {
+        const base = __ENV.BASE_URL;
+        http.asyncRequest('GET', `${base}/?status=302&location=/%3Fset-cookie%3Da%3Db`);
+        for (let tries = 0; tries < 200 && !http.cookieJar().cookiesForURL(base).a; tries++) sleep(0.05);
+        console.log('>>', http.cookieJar().cookiesForURL(base).a.length);
+      };";
+    same_code(code, &echo_server().await, 0).await;
+}
+
+#[tokio::test]
+async fn the_report_of_goose_counts_a_corrupt_body_as_a_failure() {
+    let folder = script("export default () => http.get(__ENV.URL, { headers: { Encoding: 'gzip' } });");
+    let words = format!("run s.js -e URL={}/bytes/200/ff --report-file r.json", raw_server().await);
+    assert_eq!(loadtest(&words, folder.path()).await.0, Some(0));
+    let report = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
+    let report: serde_json::Value = report.parse().unwrap();
+    assert_eq!(report["raw_metrics"]["requests"]["GET /bytes/200/ff"]["fail_count"], 1, "{report}");
+}

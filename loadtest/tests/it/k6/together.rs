@@ -1,0 +1,175 @@
+//! Meeting points: requests with the tag `together`.
+
+use std::sync::{Arc, Mutex};
+
+use axum::extract::{Path, State};
+use axum::http::{Method, Uri};
+use serde_json::Value;
+use tokio::sync::Barrier;
+
+use super::script;
+use crate::loadtest;
+
+/// The requests that a server has received.
+type Log = Arc<Mutex<Vec<String>>>;
+
+/// `/meet` answers only when `group` of these requests are open.
+async fn server(group: usize) -> (String, Log) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (url, log) = (format!("http://{}", listener.local_addr().unwrap()), Log::default());
+    let barrier = Arc::new(Barrier::new(group));
+    let answer = async move |State(log): State<Log>, method: Method, uri: Uri, Path(path): Path<String>| {
+        log.lock().unwrap().push(format!("{method} {uri}"));
+        if path == "meet" {
+            barrier.wait().await;
+        }
+    };
+    let routes = axum::Router::new().route("/{path}", axum::routing::any(answer));
+    let unknown = async |State(log): State<Log>, uri: Uri| log.lock().unwrap().push(format!("unknown {uri}"));
+    tokio::spawn(axum::serve(listener, routes.fallback(unknown).with_state(Arc::clone(&log))).into_future());
+    (url, log)
+}
+
+struct Run {
+    text: String,
+    summary: Value,
+    requests: Vec<String>,
+}
+
+/// Runs a script that can call `send(path, together)`. No wait ends by its limit.
+async fn run(scenario: &str, code: &str, group: usize) -> Run {
+    let (url, log) = server(group).await;
+    let folder = script(&format!(
+        "export const options = {{ scenarios: {{ rush: {{ executor: 'per-vu-iterations', maxDuration: '60s', {scenario} }} }} }};
+         const request = (path, together) => ['POST', (path.includes(':') ? '' : '{url}/') + path, 'one', {{ tags: {{ together }} }}];
+         const send = (path, together = '') => http.request(...request(path, together));
+         {code}"
+    ));
+    let (status, text) =
+        loadtest("run s.js --summary-export s.json --together-limit 1h", folder.path()).await;
+    assert_eq!(status, Some(0));
+    let summary = std::fs::read_to_string(folder.path().join("s.json")).unwrap().parse().unwrap();
+    Run { text, summary, requests: log.lock().unwrap().clone() }
+}
+
+impl Run {
+    /// Returns the groups, the sent requests and the most open ones of a meeting point.
+    fn evidence(&self, name: &str) -> [u64; 3] {
+        let point = self.summary["meeting_points"].as_array().unwrap().iter().find(|it| it["name"] == name);
+        ["groups", "sent", "open_at_once"].map(|figure| point.unwrap()[figure].as_u64().unwrap())
+    }
+}
+
+#[tokio::test]
+async fn no_request_leaves_before_the_last_vu_has_come_and_the_server_sees_nothing_else() {
+    let code = "export default () => { sleep(__VU / 20); send('login'); send('meet', 'buy'); };";
+    let run = run("vus: 5, iterations: 2", code, 5).await;
+    let round = [["POST /login"; 5], ["POST /meet"; 5]].concat();
+    assert_eq!(run.requests, round.repeat(2));
+    assert_eq!(run.evidence("buy"), [2, 10, 5]);
+    assert!(run.text.contains("\"buy\" of scenario rush\n    ✓ 10 requests left in 2 groups, each within "));
+    assert!(run.text.contains("; 5 were open at once") && !run.text.contains("WARN"));
+}
+
+#[tokio::test]
+async fn the_wait_is_part_neither_of_the_time_nor_of_the_timeout_of_a_request() {
+    let code = "export default () => {
+        sleep(4 * (__VU - 1));
+        const [method, url, body, params] = request('meet', 'buy');
+        console.log('status', http.request(method, url, body, { ...params, timeout: '3s' }).status);
+      };";
+    let run = run("vus: 2", code, 2).await;
+    assert_eq!(run.text.matches("status 200").count(), 2);
+    for metric in ["http_req_duration", "http_req_blocked"] {
+        assert!(run.summary["metrics"][metric]["max"].as_f64().unwrap() < 3000.0, "{metric}");
+    }
+}
+
+#[tokio::test]
+async fn a_batch_and_asynchronous_requests_leave_in_one_group_also_in_setup() {
+    let code = "
+        const eight = (together) => Array(8).fill(request('meet', together));
+        export const setup = () => void http.batch([...eight('setup'), ...eight('setup')]);
+        export default async () => {
+          if (__VU === 1) http.batch(eight('buy'));
+          else await Promise.all(eight('buy').map((one) => http.asyncRequest(...one)));
+        };";
+    let run = run("vus: 2", code, 16).await;
+    assert_eq!([run.evidence("setup"), run.evidence("buy")], [[1, 16, 16]; 2]);
+}
+
+#[tokio::test]
+async fn a_vu_that_fails_ends_or_has_another_value_blocks_no_other() {
+    let code = "export default () => {
+        if (__VU === 1) throw 1;
+        if (__VU === 2) return;
+        if (__VU === 3) { http.asyncRequest(...request('dropped', 'even')); throw 1; }
+        send('meet', __VU % 2 ? 'odd' : 'even');
+      };";
+    let run = run("vus: 7", code, 2).await;
+    assert_eq!([run.evidence("odd"), run.evidence("even")], [[1, 2, 2]; 2]);
+    assert_eq!(run.requests, ["POST /meet"; 4]);
+}
+
+#[tokio::test]
+async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
+    let code = "export default () => {
+        if (__VU === 1) { sleep(0.05); throw 1; }
+        send('meet', 'buy');
+      };";
+    let run = run(
+        "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '2s', gracefulStop: '1s'",
+        code,
+        1,
+    )
+    .await;
+    assert!(run.evidence("buy")[0] > 1, "a group has left before the VU has ended");
+}
+
+#[tokio::test]
+async fn the_wait_has_a_limit() {
+    let code = "export default () => { if (__VU === 1) sleep(600); send('buy', 'buy'); if (__VU === 2) exec.test.abort(); };";
+    let folder = script(&format!(
+        "export const options = {{ vus: 2, iterations: 2 }};
+         const send = (path, together) => http.get('{}/' + path, {{ tags: {{ together }} }}); {code}",
+        server(1).await.0
+    ));
+    let (status, text) = loadtest("run s.js --together-limit 200ms", folder.path()).await;
+    assert_eq!(status, Some(108));
+    assert!(text.contains("1 of 1 groups left before all VUs had come (--together-limit)"));
+}
+
+#[tokio::test]
+async fn a_stopped_test_sends_no_request_that_waits() {
+    let (url, log) = server(1).await;
+    let folder = script(&format!(
+        "export const options = {{ vus: 9, iterations: 9 }};
+         export const teardown = () => sleep(0.3);
+         export default () => {{
+           if (__VU === 1) {{ sleep(0.3); exec.test.abort(); }}
+           http.get('{url}/buy', {{ tags: {{ together: 'buy' }} }});
+         }};"
+    ));
+    assert_eq!(loadtest("run s.js --together-limit 1h", folder.path()).await.0, Some(108));
+    assert_eq!(*log.lock().unwrap(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_run_without_overlap_says_that_it_proves_nothing() {
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let down = format!("export default () => send('http://{}', 'buy');", closed.local_addr().unwrap());
+    let alone = "export default () => send('buy', 'buy'); export const handleSummary = () => ({});";
+    for (scenario, code, evidence) in [("vus: 3", &*down, [1, 0, 0]), ("iterations: 2", alone, [2, 2, 1])] {
+        let run = run(scenario, code, 1).await;
+        assert_eq!(run.evidence("buy"), evidence);
+        assert!(run.text.contains("no requests overlapped, so this run proves nothing about a race"));
+    }
+}
+
+#[tokio::test]
+async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
+    let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', preAllocatedVUs: 9";
+    let run = run(scenario, "export default () => send('buy', 'buy');", 1).await;
+    assert_eq!(run.evidence("buy")[1], 3);
+}
