@@ -4,8 +4,8 @@ use crate::model::{Faults, Goal};
 
 /// English and Spanish.
 pub(crate) type Text = [&'static str; 2];
-/// Python and Rust.
-pub(crate) type Code = [&'static str; 2];
+/// Python, Rust and JavaScript.
+pub(crate) type Code = [&'static str; 3];
 
 pub(crate) struct Exercise {
     pub(crate) number: usize,
@@ -22,7 +22,11 @@ pub(crate) struct Exercise {
 
 macro_rules! code {
     ($file:literal) => {
-        [include_str!(concat!("../python/", $file, ".py")), include_str!(concat!("../rust/", $file, ".rs"))]
+        [
+            include_str!(concat!("../python/", $file, ".py")),
+            include_str!(concat!("../rust/", $file, ".rs")),
+            include_str!(concat!("../javascript/", $file, ".mjs")),
+        ]
     };
 }
 

@@ -14,12 +14,14 @@
 //! | `model` | the worlds, the shop and the search, without clock and I/O |
 //! | `program` | runs a copy of the learner's program and serves its calls |
 //! | `judge` | alternates between the search and the program until it has a verdict |
+//! | `plan` | the order of the labs and the exercises |
 //! | `cli` | the command line, and what it prints |
 
 mod catalogue;
 mod cli;
 mod judge;
 mod model;
+pub mod plan;
 mod program;
 
 pub use cli::{COULD_NOT_RUN, ExerciseArgs, Lang, run};

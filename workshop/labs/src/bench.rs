@@ -9,6 +9,7 @@ use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
 use kit_output::outln;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_kit::peer::Call;
@@ -178,16 +179,9 @@ impl Bench {
         (answer, sent.elapsed())
     }
 
-    /// Sends an order again while the answer is "in progress", as a buyer's page does.
+    /// Sends an order until its outcome is known.
     pub(crate) async fn buy_to_the_end(&self, order: &Order) -> Answer {
-        let until = Instant::now() + TIMEOUT;
-        loop {
-            let answer = self.shop.buy(order, TIMEOUT).await;
-            match answer.retry_pause() {
-                Some(pause) if Instant::now() < until => tokio::time::sleep(pause).await,
-                _ => return answer,
-            }
-        }
+        buy_to_the_end(&self.shop, order, &[]).await
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
@@ -202,12 +196,21 @@ impl Bench {
         self.send(self.door.get("/v1/topology")).await
     }
 
-    /// Returns how often a fault was injected at this point.
-    pub(crate) async fn faults_at(&self, point: &str) -> anyhow::Result<u64> {
-        let faults: Value = self.send(self.door.get("/v1/faults")).await?;
-        let mut points = faults["points"].as_array().into_iter().flatten();
-        let fired = points.find(|view| view["point"] == point).and_then(|view| view["fired"].as_u64());
-        fired.with_context(|| format!("the shop has no fault point {point}"))
+    /// Returns the URLs of the instances of a service.
+    pub(crate) async fn instances(&self, name: &str) -> Result<Vec<String>, CallError> {
+        let topology = self.topology().await?;
+        let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == name);
+        let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
+        Ok(instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect())
+    }
+
+    /// Sends a `PUT` to the front door.
+    pub(crate) async fn put<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, CallError> {
+        self.send(self.door.put(path.to_owned()).json(body)).await
     }
 
     /// Cuts a lock node off from the others, until [`Bench::reconnect`] or [`Bench::close`].
@@ -263,6 +266,20 @@ impl Bench {
     pub(crate) fn table(&self, rows: &[Vec<String>]) {
         self.result.get_or_init(|| rows.to_vec());
         outln!("\n{}", terminal::table(rows));
+    }
+}
+
+/// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page does.
+pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: &[(&str, &str)]) -> Answer {
+    let until = Instant::now() + TIMEOUT;
+    loop {
+        let request = shop.purchase(order, TIMEOUT);
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let answer = Answer::read(request.send().await).await;
+        match answer.retry_pause() {
+            Some(pause) if Instant::now() < until => tokio::time::sleep(pause).await,
+            _ => return answer,
+        }
     }
 }
 

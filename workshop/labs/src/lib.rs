@@ -10,6 +10,7 @@
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal` | prints paragraphs and tables, and reads the guess |
 //! | `bench` | the shop of a lab, and what labs do with it |
+//! | `stepper` | runs a purchase step by step |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
 //! | `orders` | the race of lab 1 as a small model |
@@ -23,6 +24,7 @@ mod own_shop;
 mod page;
 mod paused;
 mod race;
+mod stepper;
 mod terminal;
 mod words;
 
@@ -31,7 +33,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::builder::FalseyValueParser;
-use exercises::Lang;
+use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
@@ -42,16 +44,13 @@ use page::Page;
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
 
-/// The order in which the labs build on each other.
-const PATH: [usize; page::LABS] = [1, 2, 3, 4, 5, 12, 6, 7, 8, 9, 10, 11];
-
 /// The number of the guess that an experiment has confirmed; `None` if it did not show its effect.
 type RightGuess = Option<usize>;
 
 /// Flags of `last-ticket lab`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LabArgs {
-    /// Number of the lab [default: lists all labs]
+    /// Number of the lab; `worksheet` prints the worksheet for your own service [default: lists all labs]
     #[arg(value_name = "N")]
     number: Option<String>,
 
@@ -106,9 +105,17 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
         for number in 1..=page::LABS {
             outln!("{number:>3}  {}", Page::read(number, args.lang).title);
         }
-        outln!("\n{} {}", words::START[args.lang as usize], command(1, args.lang));
+        outln!();
+        for (word, part) in [(words::START, plan::Part::Lab(1)), (words::AT_THE_END, plan::Part::Worksheet)] {
+            outln!("{} {}", word[args.lang as usize], part.command(&program(), args.lang));
+        }
         return ExitCode::SUCCESS;
     };
+    if number.eq_ignore_ascii_case("worksheet") {
+        // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
+        outln!("{}", page::WORKSHEET[args.lang as usize].trim_end().replace("../../../", ""));
+        return ExitCode::SUCCESS;
+    }
     match run_lab(number, &args, start_shop).await {
         Ok(seen) => ExitCode::from(u8::from(!seen)),
         Err(error) => {
@@ -148,14 +155,13 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
         if number == 4 {
             bench.show(&title, &page, Part::Log).await?;
         }
-        let right = play(number, &bench).await?;
+        let right = play(number, &bench, &page).await?;
         let verdict = verdict(&page, guess, right, lang);
         bench.show(&title, &page, Part::Result { verdict: &verdict }).await?;
         outln!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
-        outln!("{} {} --commands", say(words::BY_HAND), command(number, lang));
-        if let Some(next) = PATH.into_iter().skip_while(|lab| *lab != number).nth(1) {
-            outln!("{} {}", say(words::NEXT), command(next, lang));
-        }
+        let lab = plan::Part::Lab(number);
+        outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program(), lang));
+        outln!("{}", lab.what_follows(&program(), lang));
         anyhow::Ok(right.is_some())
     };
     let seen = tokio::select! {
@@ -169,13 +175,13 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
 }
 
 /// Runs the experiment, and prints its result.
-async fn play(number: usize, bench: &Bench) -> anyhow::Result<RightGuess> {
+async fn play(number: usize, bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
     match number {
         1 => race::no_lock(bench).await,
         2 => race::mutex(bench).await,
         3 => race::shared_lock(bench).await,
         4 => cluster::leader_lost(bench).await,
-        5 => paused::lock_expired(bench).await,
+        5 => paused::lock_expired(bench, page).await,
         6 => money::reply_lost(bench).await,
         7 => cluster::no_lock_needed(bench).await,
         8 => race::released_early(bench).await,
@@ -198,11 +204,9 @@ fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> 
     format!("{} {}.", words[lang as usize], page.guesses[right - 1].replacen(". ", ": ", 1))
 }
 
-/// Returns the command that runs a lab in the way in which this one was started.
-fn command(number: usize, lang: Lang) -> String {
+/// Returns the beginning of a command that starts this program in the way in which it was started.
+fn program() -> String {
     // `cargo run` sets this variable. Then the program is usually not in the `PATH`.
     let by_cargo = std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "last-ticket");
-    let program =
-        if by_cargo { service_kit::profile::cargo("run") + " --" } else { "last-ticket".to_owned() };
-    format!("{program} lab {number}{}", ["", " --lang es"][lang as usize])
+    if by_cargo { service_kit::profile::cargo("run") + " --" } else { plan::program() }
 }

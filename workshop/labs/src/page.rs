@@ -21,6 +21,9 @@ static PAGES: [[&str; 2]; LABS] = pages!(
     "lab-10.md" "lab-11.md" "lab-12.md"
 );
 
+pub(crate) const WORKSHEET: [&str; 2] =
+    [include_str!("../en/worksheet.md"), include_str!("../es/worksheet.md")];
+
 /// The number of labs.
 pub(crate) const LABS: usize = 12;
 
@@ -32,6 +35,8 @@ pub(crate) struct Page {
     pub(crate) guesses: Vec<&'static str>,
     pub(crate) why: String,
     pub(crate) commands: String,
+    /// The first block of SQL; empty if the page has none.
+    pub(crate) sql: &'static str,
 }
 
 impl Page {
@@ -45,7 +50,9 @@ impl Page {
         let question: Vec<_> = top.lines().filter_map(|line| line.strip_prefix('>')).collect();
         // Every second part is inside of a code block, and begins with the name of its language.
         let blocks = by_hand.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+        let sql = PAGES[number - 1][lang as usize].split("```").find_map(|block| block.strip_prefix("sql\n"));
         Self {
+            sql: sql.unwrap_or_default(),
             title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
             question: one_line(&question.join(" ")),
             guesses: top.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit())).collect(),
@@ -84,14 +91,17 @@ mod tests {
 
     #[test]
     fn both_languages_have_the_same_figures_and_commands() {
-        for (number, texts) in (1..).zip(PAGES) {
+        for (number, texts) in (1..).zip(PAGES.into_iter().chain([WORKSHEET])) {
             let [english, spanish] = texts.map(|text| {
                 text.split(|c: char| !c.is_ascii_digit())
                     .filter(|figure| !figure.is_empty())
                     .collect::<Vec<_>>()
             });
-            assert_eq!(english, spanish, "lab {number}");
-            assert_eq!(Page::read(number, Lang::En).commands, Page::read(number, Lang::Es).commands);
+            assert_eq!(english, spanish, "page {number}");
+        }
+        for number in 1..=LABS {
+            let [english, spanish] = [Lang::En, Lang::Es].map(|lang| Page::read(number, lang));
+            assert_eq!((english.commands, english.sql), (spanish.commands, spanish.sql));
         }
     }
 }

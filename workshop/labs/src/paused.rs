@@ -1,72 +1,162 @@
 //! Lab 5: Ana's request is paused between its read and its write, until its lock has expired and Ben has it.
 //!
 //! Then either of them can write first. The fencing token refuses Ana's write after Ben's. It accepts her write before Ben's,
-//! and then only the row's version refuses his.
+//! and then only the row's version refuses his. All tokens, numbers and statements that the lab prints come from the shop.
 
-use buyers::{Answer, Order, Plan};
+use buyers::Plan;
 use futures::future::try_join_all;
+use kit_output::outln;
 use ticketing_types::Strategy;
+use ticketing_types::stepping::Step;
 
-use crate::RightGuess;
-use crate::bench::{Bench, fault, wait_until};
+use crate::bench::Bench;
+use crate::page::Page;
+use crate::stepper::{Stepper, wait_for_all};
 use crate::words::*;
+use crate::{RightGuess, terminal};
 
-/// The fault point between the read and the write of the stock.
-const SECTION: &str = "inventory.critical-section";
-/// Ana's lock expires after 5 seconds at most.
-const ANA_PAUSED: &str = "pause=8s";
-const BEN_FAST: &str = "delay=0s";
-/// Ben keeps his lock, and writes after Ana's pause has ended.
-const BEN_SLOW: &str = "delay=7s";
+const ANA: usize = 0;
+const BEN: usize = 1;
 
-/// The sales of one seat each: the name of the row, the strategy, and what happens between Ben's read and his write.
-const SALES: [(Word, Strategy, &str); 4] = [
-    (BEN_FIRST, Strategy::RaftUnfenced, BEN_FAST),
-    (ANA_FIRST, Strategy::RaftUnfenced, BEN_SLOW),
-    (BEN_FIRST_CHECKED, Strategy::Raft, BEN_FAST),
-    (ANA_FIRST_CHECKED, Strategy::Raft, BEN_SLOW),
+/// The sales of one seat each: the name of the row, the strategy, and the buyer who writes first.
+const SALES: [(Word, Strategy, usize); 4] = [
+    (BEN_FIRST, Strategy::RaftUnfenced, BEN),
+    (ANA_FIRST, Strategy::RaftUnfenced, ANA),
+    (BEN_FIRST_CHECKED, Strategy::Raft, BEN),
+    (ANA_FIRST_CHECKED, Strategy::Raft, ANA),
 ];
 
-/// Runs all sales at the same time, so that the learner waits for one expiry only.
-pub(crate) async fn lock_expired(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let plans = try_join_all(SALES.map(|(_, strategy, _)| bench.sale(strategy, 1))).await?;
-    // A request reaches the fault point when it has read that the seat is free.
-    let before = bench.faults_at(SECTION).await?;
-    let have_read =
-        async |requests: usize| anyhow::Ok(bench.faults_at(SECTION).await? >= before + requests as u64);
+/// The steps of one sale in their order: the buyer, and what the shop has reported, if anything.
+type Steps = Vec<(usize, Option<Step>)>;
 
-    let ana = try_join_all(plans.iter().map(|plan| buy(bench, plan, 0, ANA_PAUSED)));
-    let ben = async {
-        wait_until(async || have_read(SALES.len()).await).await?;
-        try_join_all(plans.iter().zip(SALES).map(|(plan, (.., effect))| buy(bench, plan, 1, effect))).await
-    };
-    let (ana, ben) = tokio::try_join!(ana, ben)?;
-    let all_have_read = have_read(2 * SALES.len()).await?;
+/// Returns the order of the steps: the buyer, and the breakpoint behind the step.
+fn script(first: usize) -> [(usize, &'static str); 6] {
+    [(ANA, "lock"), (ANA, "read"), (BEN, "lock"), (BEN, "read"), (first, "write"), (1 - first, "write")]
+}
+
+pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
+    let plans = try_join_all(SALES.map(|(_, strategy, _)| bench.sale(strategy, 1))).await?;
+    let buyers_of = |plan: &Plan| [0, 1].map(|buyer| Stepper::new(plan.burst_order(buyer)));
+    let mut buyers: Vec<_> = plans.iter().map(buyers_of).collect();
+    let steps = play(bench, &mut buyers).await?;
+    // The last sale has the check, and Ben still waits behind its write.
+    let sql = buyers[SALES.len() - 1][BEN].sql(bench).await;
+    let answers = try_join_all(buyers.into_iter().flatten().map(|buyer| buyer.finish(bench))).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), bench.say(REFUSED_BY)]];
     let mut results = Vec::new();
     for (at, (name, ..)) in SALES.into_iter().enumerate() {
-        let audit = bench.audit(&plans[at]).await?;
-        let refused_by = if audit.stale_tokens_rejected > 0 {
-            TOKEN
-        } else if all_have_read && ben[at].is_sold_out() {
-            VERSION // he saw a free seat, and his token is the newest
-        } else {
-            NOTHING
-        };
-        rows.push(vec![
-            bench.say(name),
-            bench.outcome(&ana[at]),
-            bench.outcome(&ben[at]),
-            bench.say(refused_by),
-        ]);
-        results.push((audit.sold, refused_by));
+        let [ana, ben] = [ANA, BEN]
+            .map(|buyer| answers[2 * at + buyer].as_ref().map_or(bench.say(UNKNOWN), |it| bench.outcome(it)));
+        rows.push(vec![bench.say(name), ana, ben, bench.say(refused_by(&steps[at]))]);
+        results.push((bench.audit(&plans[at]).await?.sold, refused_by(&steps[at])));
     }
     bench.table(&rows);
+    let say = |word| bench.say(word);
+    for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {
+        outln!("\n{} ({}):\n{}", say(STEPS), say(name), terminal::table(&timeline(steps, say)));
+    }
+    outln!("\n{}", statement(sql.as_deref(), page, say));
     Ok((results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)]).then_some(3))
 }
 
-async fn buy(bench: &Bench, plan: &Plan, buyer: u32, effect: &str) -> anyhow::Result<Answer> {
-    let order = Order { fault: Some(fault(SECTION, effect)?), ..plan.burst_order(buyer) };
-    Ok(bench.buy_to_the_end(&order).await)
+/// Makes each step in all sales at the same time, so that the learner waits for one expiry only.
+async fn play(bench: &Bench, buyers: &mut [[Stepper; 2]]) -> anyhow::Result<Vec<Steps>> {
+    let mut steps = vec![Steps::new(); SALES.len()];
+    for turn in 0..script(ANA).len() {
+        let moves = SALES.map(|(.., first)| script(first)[turn]);
+        for (pair, (buyer, breakpoint)) in buyers.iter_mut().zip(moves) {
+            pair[buyer].run_to(bench, breakpoint, (buyer, breakpoint) == (ANA, "read")).await?;
+        }
+        wait_for_all(bench, &buyers.iter().flatten().collect::<Vec<_>>()).await?;
+        for (at, (buyer, _)) in moves.into_iter().enumerate() {
+            steps[at].push((buyer, buyers[at][buyer].step(bench).await?));
+        }
+    }
+    Ok(steps)
+}
+
+fn refused_by(steps: &Steps) -> Word {
+    match steps[..] {
+        [.., (_, Some(Step::Written)), (_, Some(Step::Written))] => NOTHING,
+        [.., (_, Some(Step::RefusedToken))] => TOKEN,
+        [.., (_, Some(Step::RefusedChange))] => VERSION,
+        _ => UNKNOWN,
+    }
+}
+
+/// Returns a table with a column for each buyer, as the judge of the exercises prints it.
+fn timeline(steps: &Steps, say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
+    let mut lines = Vec::new();
+    let mut tokens = [say(UNKNOWN), say(UNKNOWN)];
+    let mut versions = tokens.clone();
+    for &(buyer, step) in steps {
+        let write =
+            format!("{}: token {}, {} {}", say(WRITES), tokens[buyer], say(VERSION_IS), versions[buyer]);
+        let mut add = |buyer: usize, text: String| lines.push((buyer, text));
+        match step {
+            Some(Step::Locked { token }) => {
+                tokens[buyer] = token.map_or(say(UNKNOWN), |token| token.to_string());
+                // Ana still waits inside her section, so Ben can only have got a lock that has expired.
+                if buyer == BEN && matches!(steps[1], (ANA, Some(Step::ReadStock { .. }))) {
+                    add(ANA, say(EXPIRES));
+                }
+                add(buyer, format!("{}: token {}", say(LOCKS), tokens[buyer]));
+            }
+            Some(Step::ReadStock { available, version }) => {
+                versions[buyer] = version.to_string();
+                add(
+                    buyer,
+                    format!("{}: {available} {}, {} {version}", say(READS), say(FREE), say(VERSION_IS)),
+                );
+            }
+            Some(Step::Written) => add(buyer, format!("{write}\n{}", say(ACCEPTED))),
+            Some(Step::RefusedToken) => add(buyer, format!("{write}\n{}", say(OLD_TOKEN))),
+            Some(Step::RefusedChange) => add(buyer, format!("{write}\n{}", say(OLD_VERSION))),
+            Some(Step::ReadKey { .. } | Step::Unlocked) | None => add(buyer, say(NO_STEP)),
+        }
+    }
+    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into()]];
+    for (number, (buyer, text)) in (1_u32..).zip(lines) {
+        let mut row = vec![number.to_string(), String::new(), String::new()];
+        row[1 + buyer] = text;
+        rows.push(row);
+    }
+    rows
+}
+
+/// Returns the statement to copy, where it comes from, and what a program must do with its result.
+fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Word) -> String) -> String {
+    let (origin, sql) = reported.map_or((SQL_UNKNOWN, page.sql), |sql| (SQL_REPORTED, sql));
+    let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
+    let sql = sql.replace(" set ", "\n  set ").replace(", ", ",\n      ").replace(" where ", "\n  where ");
+    let [origin, advice] = [origin, SQL_ADVICE].map(|word| terminal::paragraph(&say(word)));
+    format!("{origin}\n\n  {}\n\n{advice}", sql.replace(" and ", "\n    and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use exercises::Lang;
+
+    use super::*;
+
+    fn english(word: Word) -> String {
+        word[0].to_owned()
+    }
+
+    #[test]
+    fn what_the_shop_has_not_reported_is_unknown() {
+        let steps = vec![(ANA, None), (ANA, None), (BEN, Some(Step::Locked { token: Some(7) })), (BEN, None)];
+        assert_eq!(refused_by(&steps), UNKNOWN);
+        let cells: Vec<_> = timeline(&steps, english)[1..].iter().map(|row| row[1..].concat()).collect();
+        assert_eq!(cells, [NO_STEP[0], NO_STEP[0], "locks: token 7", NO_STEP[0]]);
+
+        let page = Page::read(5, Lang::En);
+        let fallback = statement(None, &page, english);
+        assert!(
+            fallback.contains("is unknown") && fallback.contains("and version = $version_read"),
+            "{fallback}"
+        );
+        assert!(!statement(Some("update other"), &page, english).contains("fencing_token"));
+    }
 }

@@ -50,11 +50,7 @@ pub(crate) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
 
 /// Lets 40 buyers reserve 10 seats at this many instances of inventory. Returns how many succeeded.
 async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
-    let topology = bench.topology().await?;
-    let mut services = topology["services"].as_array().into_iter().flatten();
-    let inventory = services.find(|service| service["name"] == "inventory");
-    let urls = inventory.and_then(|service| service["instances"].as_array()).into_iter().flatten();
-    let urls: Vec<_> = urls.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect();
+    let urls = bench.instances("inventory").await?;
     let urls = urls.get(..instances).context("the shop needs two instances of inventory")?;
     let inventory = Peer::new(&http_client(), "inventory", urls, Duration::from_secs(30))?;
 

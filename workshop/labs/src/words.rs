@@ -24,7 +24,7 @@ words! {
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
     BY_HAND: "By hand:", "A mano:";
-    NEXT: "Next:   ", "Sigue: ";
+    AT_THE_END: "At the end:", "Para terminar:";
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
     NO_LAB: "there is no lab", "no existe el laboratorio";
     ALL_LABS: "`last-ticket lab` lists all labs", "`last-ticket lab --lang es` muestra todos";
@@ -90,7 +90,23 @@ words! {
     NOTHING: "nothing", "nada";
     TOKEN: "the token", "el token";
     VERSION: "the version", "la versión";
+    UNKNOWN: "unknown", "desconocido";
+    LOCKS: "locks", "bloquea";
+    FREE: "free", "libre";
+    VERSION_IS: "version", "versión";
+    EXPIRES: "(paused; her lock expires)", "(en pausa; su bloqueo caduca)";
+    ACCEPTED: "→ accepted", "→ aceptada";
+    OLD_TOKEN: "→ refused: old token", "→ rechazada: token antiguo";
+    OLD_VERSION: "→ refused: old version", "→ rechazada: versión antigua";
+    NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
     // sentences of single labs
+    STEPS: "The steps that the shop reported", "Los pasos según la tienda";
+    SQL_REPORTED: "The SQL to copy. The shop ran it for the checked writes:",
+        "El SQL para copiar. La tienda lo ejecutó en las escrituras con control:";
+    SQL_UNKNOWN: "The SQL that this shop ran is unknown: its inner ports did not report it. Copy this one, from the page of the lab:",
+        "No se sabe qué SQL ejecutó esta tienda: sus puertos internos no lo informaron. Copia este, de la página del laboratorio:";
+    SQL_ADVICE: "Save the ticket in the same transaction, and only if this has changed a row. If not, take the lock again and read again.",
+        "Guarda el boleto en la misma transacción, y solo si esto cambió una fila. Si no, toma el bloqueo otra vez y vuelve a leer.";
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";

@@ -28,11 +28,25 @@ impl Report<'_> {
                     io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
                     _ => error.to_string(),
                 };
+                let needed = match name.to_str().filter(|_| error.kind() == io::ErrorKind::NotFound) {
+                    Some("node" | "nodejs") => Some("Node.js 18+ (https://nodejs.org)"),
+                    Some("python3" | "python") => Some("Python 3.8+ (https://www.python.org)"),
+                    Some("cargo") => Some("Rust (https://rustup.rs)"),
+                    _ => None,
+                };
+                if let Some(needed) = needed {
+                    let word = name.display();
+                    return tr!(
+                        lang,
+                        "cannot start {name:?}: {reason}.\nInstall {needed}, and check that `{word} --version` works in this terminal.",
+                        "no se puede iniciar {name:?}: {reason}.\nInstala {needed} y comprueba que `{word} --version` funciona en esta terminal."
+                    );
+                }
                 let file = self.exercise.file;
                 tr!(
                     lang,
-                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py` or `-- ./program`.",
-                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py` o `-- ./programa`."
+                    "cannot start {name:?}: {reason}.\nBegin with the interpreter or a path, without quotes: `-- python3 {file}.py`, `-- node {file}.mjs` or `-- ./program`.",
+                    "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node {file}.mjs` o `-- ./programa`."
                 )
             }
             Error::TooLarge => tr!(

@@ -13,7 +13,8 @@ pub enum Lang {
 impl Lang {
     /// Returns the command that a learner types, with `arguments` and this language.
     pub(super) fn command(self, arguments: impl std::fmt::Display) -> String {
-        tr!(self, "last-ticket exercise {arguments}", "last-ticket exercise {arguments} --lang es")
+        let program = crate::plan::program();
+        tr!(self, "{program} exercise {arguments}", "{program} exercise {arguments} --lang es")
     }
 }
 
@@ -26,7 +27,7 @@ macro_rules! tr {
         }
     };
 }
-pub(super) use tr;
+pub(crate) use tr;
 
 /// Returns the ending of a regular plural, which is the same in both languages.
 pub(super) fn plural(count: i32) -> &'static str {

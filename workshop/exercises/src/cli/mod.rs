@@ -2,7 +2,7 @@
 
 mod check;
 mod errors;
-mod lang;
+pub(crate) mod lang;
 mod report;
 mod starters;
 mod table;
@@ -115,6 +115,7 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
     }
     if !args.hint && !args.solution {
         say(&starters::task(exercise, language, lang));
+        starters::offer_init(exercise, language, lang);
     }
     Ok(0)
 }
@@ -137,7 +138,7 @@ fn list(lang: Lang) -> String {
         (
             "init --language python",
             "",
-            ["writes the starters here (or: rust)", "escribe aquí los programas (o: rust)"],
+            ["writes starters; or javascript, rust", "escribe los programas; o javascript, rust"],
         ),
         ("1", "", ["shows the task", "muestra la tarea"]),
         ("1", " -- python3 01-race.py", ["judges your program", "evalúa tu programa"]),

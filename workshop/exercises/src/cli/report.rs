@@ -3,13 +3,14 @@
 use super::TEXT_WIDTH;
 use super::lang::{Lang, plural, tr};
 use super::table::{BUYERS, Narrator, copy_name};
-use crate::catalogue::{EXERCISES, Exercise};
+use crate::catalogue::Exercise;
 use crate::judge::{Failure, Tried, Verdict};
 use crate::model::call::Call;
 use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
 use crate::model::shop::Wrong;
 use crate::model::world::{Copies, World};
 use crate::model::{BOTH, Faults, Goal, Who};
+use crate::plan::{self, Part};
 use crate::program::Program;
 
 pub(super) struct Report<'a> {
@@ -29,10 +30,6 @@ impl Report<'_> {
                 "todavía no: {failure}\n\n{bounds}\nPista: {judge} --hint"
             );
         }
-        let next = match EXERCISES.get(number).map(|next| lang.command(next.number)) {
-            Some(next) => tr!(lang, "Next: {next}", "Sigue: {next}"),
-            None => tr!(lang, "This was the last exercise.", "Este fue el último ejercicio."),
-        };
         let mut lines = vec![
             tr!(
                 lang,
@@ -51,7 +48,7 @@ impl Report<'_> {
             );
             lines.push(textwrap::fill(&note, TEXT_WIDTH));
         }
-        lines.push(next);
+        lines.push(Part::Exercise(number).what_follows(&plan::program(), lang));
         lines.join("\n")
     }
 

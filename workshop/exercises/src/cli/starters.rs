@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use clap::ValueEnum as _;
+
 use super::lang::{Lang, tr};
 use super::{TEXT_WIDTH, say};
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
@@ -15,14 +17,22 @@ pub(super) enum Language {
     Python,
     #[value(alias = "rs")]
     Rust,
+    #[value(name = "javascript", alias = "js", alias = "mjs", alias = "node", alias = "nodejs")]
+    JavaScript,
 }
 
 impl Language {
     pub(super) fn of_this_folder() -> Self {
-        if Path::new("shop.rs").exists() && !Path::new("shop.py").exists() {
-            Self::Rust
-        } else {
-            Self::Python
+        let has_helper = |language: &Self| Path::new(&language.file("shop")).exists();
+        [Self::Python, Self::Rust, Self::JavaScript].into_iter().find(has_helper).unwrap_or(Self::Python)
+    }
+
+    fn file(self, name: &str) -> String {
+        match self {
+            Self::Python => format!("{name}.py"),
+            Self::Rust => format!("{name}.rs"),
+            // Node reads `.mjs` as a module, whatever a package.json in this folder or above it says.
+            Self::JavaScript => format!("{name}.mjs"),
         }
     }
 
@@ -31,6 +41,7 @@ impl Language {
         match self {
             Self::Python => format!("{judge} -- python3 {file}.py"),
             Self::Rust => format!("{judge} -- cargo run -q --bin {file}"),
+            Self::JavaScript => format!("{judge} -- node {file}.mjs"),
         }
     }
 }
@@ -93,6 +104,23 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> Strin
     )
 }
 
+/// Says how to get the starter if it is not here. A learner who comes from a lab may not have it yet.
+pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
+    let file = language.file(exercise.file);
+    if Path::new(&file).exists() {
+        return;
+    }
+    let name = language.to_possible_value().expect("no language is hidden");
+    let init = lang.command(format!("init --language {}", name.get_name()));
+    say(&tr!(
+        lang,
+        "\n{file} is not in this folder. Go to the folder of your exercises,\n\
+         or create it. The languages are python, javascript and rust.\n  mkdir my-exercises && cd my-exercises\n  {init}",
+        "\n{file} no está en esta carpeta. Ve a la carpeta de tus ejercicios,\n\
+         o créala. Los lenguajes son python, javascript y rust.\n  mkdir mis-ejercicios && cd mis-ejercicios\n  {init}"
+    ));
+}
+
 /// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
 pub(super) fn translate(code: &str, lang: Lang) -> String {
     let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
@@ -103,12 +131,12 @@ pub(super) fn translate(code: &str, lang: Lang) -> String {
 }
 
 fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
-    let (extension, comment) = if language == Language::Python { ("py", "# ") } else { ("rs", "// ") };
-    let mut files = vec![(format!("shop.{extension}"), translate(HELPER[language as usize], lang))];
+    let comment = if language == Language::Python { "# " } else { "// " };
+    let mut files = vec![(language.file("shop"), translate(HELPER[language as usize], lang))];
     for exercise in &EXERCISES {
         let task = textwrap::indent(&task(exercise, language, lang), comment);
         let code = translate(exercise.starter[language as usize], lang);
-        files.push((format!("{}.{extension}", exercise.file), format!("{task}\n\n{code}")));
+        files.push((language.file(exercise.file), format!("{task}\n\n{code}")));
     }
     if language == Language::Rust {
         // With its own `[workspace]`, the folder can be inside another project.

@@ -1,11 +1,12 @@
 //! The list, `init`, tasks, hints and `--watch`.
 
 use std::fs::File;
+use std::os::unix::process::CommandExt as _;
 use std::time::Duration;
 
 use clap::CommandFactory as _;
 
-use crate::support::Folder;
+use crate::support::{Folder, Run};
 
 #[test]
 fn each_flag_has_help_and_a_variable() {
@@ -27,6 +28,26 @@ fn texts_and_starters_exist_in_both_languages() {
         assert!(folder.read("03-paused-holder.py").contains(title));
         assert!(folder.read("shop.py").contains(comment) && !folder.read("shop.py").contains(foreign));
     }
+}
+
+#[test]
+fn a_task_says_how_to_get_its_starter_until_it_is_there() {
+    let folder = Folder::new();
+    folder.run("3").shows(0, "03-paused-holder.py is not in this folder").shows(0, "init --language python");
+    folder.run("3 --language js --lang es").shows(0, "exercise init --language javascript --lang es");
+    folder.run("init --language node");
+    assert!(!folder.run("3").shows(0, "-- node 03-paused-holder.mjs").out.contains("init"));
+}
+
+#[test]
+fn a_program_that_was_started_by_its_path_prints_commands_that_work_in_any_folder() {
+    let folder = Folder::new();
+    let hint = |started_as: &str| Run::of(folder.command("1").arg0(started_as));
+    hint("last-ticket").shows(0, "Hint:  last-ticket exercise 1");
+    hint("/opt/bin/last-ticket").shows(0, "Hint:  /opt/bin/last-ticket exercise 1");
+    hint("/Ana's tools/last-ticket").shows(0, r"Hint:  '/Ana'\''s tools/last-ticket' exercise 1");
+    let here = folder.path(".").canonicalize().unwrap();
+    hint("target/debug/last-ticket").shows(0, &format!("{}/target/debug/last-ticket", here.display()));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The judge as a learner uses it: the real program, with real programs in Python, Rust and sh.
+//! The judge as a learner uses it: the real program, with real programs in Python, JavaScript, Rust and sh.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -6,7 +6,9 @@ mod attempts;
 mod bad_programs;
 mod causes;
 mod commands;
+mod javascript;
 mod mutants;
+mod plan;
 mod starters;
 mod support;
 mod worlds;

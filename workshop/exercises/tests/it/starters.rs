@@ -2,6 +2,9 @@
 
 use std::process::Command;
 
+use exercises::Lang;
+use exercises::plan::Part;
+
 use crate::support::{Folder, Run};
 
 const FILES: [&str; 7] = [
@@ -27,6 +30,17 @@ fn python_starters_fail_and_solutions_pass() {
         folder.run(&format!("{number} -- python3 {file}.py")).shows(1, failure);
         folder.write("mine.py", &folder.run(&format!("{number} --solution")).out);
         folder.run(&format!("{number} -- python3 mine.py")).shows(0, "solved");
+    }
+}
+
+#[test]
+fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
+    let Some(folder) = Folder::with_node("en") else { return };
+    for (number, file, failure) in exercises() {
+        folder.run(&format!("{number} -- node {file}.mjs")).shows(1, failure);
+        folder.write("mine.mjs", &folder.run(&format!("{number} --solution")).out);
+        let next = Part::Exercise(number).what_follows("last-ticket", Lang::En);
+        folder.run(&format!("{number} -- node mine.mjs")).shows(0, "solved").shows(0, &next);
     }
 }
 

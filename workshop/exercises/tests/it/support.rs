@@ -33,6 +33,17 @@ impl Folder {
         Some(folder)
     }
 
+    /// Has the JavaScript starters, with their comments in this language. Skips the test if Node is missing.
+    pub(crate) fn with_node(lang: &str) -> Option<Self> {
+        if Command::new("node").arg("--version").output().is_err() {
+            testkit::skip("node; install Node.js 18 or newer");
+            return None;
+        }
+        let folder = Self::new();
+        folder.run(&format!("init --language javascript --lang {lang}")).shows(0, "-- node 01-race.mjs");
+        Some(folder)
+    }
+
     pub(crate) fn with_curl() -> Option<Self> {
         if Command::new("curl").arg("--version").output().is_err() {
             testkit::skip("curl; install it with your package manager");

@@ -3,9 +3,12 @@
 mod by_hand;
 mod stopped;
 
+use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output};
 use std::time::Duration;
 
+use exercises::Lang;
+use exercises::plan::Part;
 use reqwest::Method;
 use service_kit::Secret;
 
@@ -29,7 +32,7 @@ async fn guarded_shop() -> (AllInOne, String) {
 
 fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
-    command.arg("lab").args(args).envs(TOKENS).env_remove("CARGO_PKG_NAME");
+    command.arg0("last-ticket").arg("lab").args(args).envs(TOKENS).env_remove("CARGO_PKG_NAME");
     command
 }
 
@@ -44,6 +47,9 @@ fn shows_its_effect(args: &[&str]) -> String {
     let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     eprintln!("{said}\n{errors}");
     assert_eq!(run.status.code(), Some(0));
+    let lang = if args.contains(&"es") { Lang::Es } else { Lang::En };
+    let next = Part::Lab(args[0].parse().unwrap()).what_follows("last-ticket", lang);
+    assert!(said.ends_with(&format!("--commands\n{next}\n")), "the lab ends with the next part of the plan");
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -97,7 +103,40 @@ fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
     assert!(said.contains("checked, Ben writes first sold out ticket the token"));
     assert!(said.contains("checked, Ana writes first ticket sold out the version"));
-    assert!(said.contains("The right answer is 3: both.") && said.ends_with("lab 12"));
+    assert!(said.contains("The right answer is 3: both.") && said.ends_with("last-ticket exercise 3"));
+
+    let mut tokens = Vec::new();
+    for steps in said.split("The steps that the shop reported").skip(1) {
+        let number_after =
+            |text| -> u64 { steps.split(text).nth(1).unwrap().split(' ').next().unwrap().parse().unwrap() };
+        let (ana, ben) = (number_after(" 1 locks: token "), number_after(" 4 locks: token "));
+        let version = number_after(" 2 reads: 1 free, version ");
+        let (first, second, refusal) =
+            if tokens.is_empty() { (ben, ana, "token") } else { (ana, ben, "version") };
+        let end = format!(
+            "3 (paused; her lock expires) 4 locks: token {ben} 5 reads: 1 free, version {version} \
+             6 writes: token {first}, version {version} → accepted \
+             7 writes: token {second}, version {version} → refused: old {refusal}"
+        );
+        assert!(ana < ben && steps.contains(&end), "{end}");
+        tokens.push([ana, ben]);
+    }
+    assert!(tokens.len() == 2 && tokens[0] != tokens[1], "each sale has its own tokens: {tokens:?}");
+
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../workshop/labs/en/lab-05.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    let sql = page.split("```").find_map(|block| block.strip_prefix("sql")).unwrap();
+    let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
+    assert!(said.contains(&format!("The shop ran it for the checked writes: {sql} Save")), "{sql}");
+}
+
+#[test]
+fn the_worksheet_leads_to_the_own_service_in_both_languages() {
+    for (lang, title) in [("en", "# Worksheet"), ("es", "# Hoja de trabajo")] {
+        let said = String::from_utf8(lab(&["worksheet", "--lang", lang]).stdout).unwrap();
+        assert!(said.starts_with(title) && said.contains("(docs/your-service.md#find-the-race)"), "{said}");
+    }
 }
 
 #[test]
@@ -138,7 +177,8 @@ fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
 async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
     let (shop, url) = guarded_shop().await;
     let said = shows_its_effect(&["11", "--target", &url]);
-    assert!(said.contains("The right answer is 2: until the session") && !said.contains("Next:"));
+    assert!(said.contains("The right answer is 2: until the session"));
+    assert!(said.contains("Next: last-ticket lab worksheet") && said.ends_with("docs/your-service.md."));
     shop.stop().await;
 }
 
@@ -146,7 +186,8 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
 fn lab_12_charges_a_double_click_twice_without_the_lock_and_leads_to_lab_6() {
     let said = shows_its_effect(&["12"]);
     assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the key 1 × 49.00 EUR 1"));
-    assert!(said.contains("The right answer is 2: 98 €.") && said.ends_with("Next: last-ticket lab 6"));
+    assert!(said.contains("The right answer is 2: 98 €."));
+    assert!(said.ends_with("Next: last-ticket exercise 5 In the plan for 90 minutes: last-ticket lab 6"));
 }
 
 #[test]

@@ -1,0 +1,16 @@
+// en: shop.mjs describes all calls. Write `await` before each one.
+// es: shop.mjs describe todas las llamadas. Escribe `await` antes de cada una.
+import * as shop from "./shop.mjs";
+
+async function buy() {
+  // en: The other buyer waits here until this one has written.
+  // es: El otro comprador espera aquí hasta que este haya escrito.
+  await shop.lock("gala");
+  const stock = await shop.read();
+  if (stock.seats > 0) {
+    await shop.write(stock.seats - 1);
+  }
+  await shop.unlock("gala");
+}
+
+await buy();

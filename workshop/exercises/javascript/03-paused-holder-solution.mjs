@@ -1,0 +1,17 @@
+// en: shop.mjs describes all calls. Write `await` before each one.
+// es: shop.mjs describe todas las llamadas. Escribe `await` antes de cada una.
+import * as shop from "./shop.mjs";
+
+async function buy() {
+  // en: The shop refuses a write with an old token. Then begin again, with a new token.
+  // es: La tienda rechaza una escritura con un token antiguo. Entonces se repite con un token nuevo.
+  let done = false;
+  while (!done) {
+    const token = await shop.lock("gala");
+    const stock = await shop.read();
+    done = stock.seats === 0 || (await shop.write(stock.seats - 1, { token }));
+    await shop.unlock("gala");
+  }
+}
+
+await buy();

@@ -1,0 +1,28 @@
+// en: shop.mjs describes all calls. Write `await` before each one.
+// es: shop.mjs describe todas las llamadas. Escribe `await` antes de cada una.
+import * as shop from "./shop.mjs";
+
+async function buy() {
+  // en: All buyers lock in the same order, so they cannot wait for each other in a circle.
+  // es: Todos bloquean en el mismo orden, así que no pueden esperarse en círculo.
+  for (const event of [...shop.EVENTS].sort()) {
+    await shop.lock(event);
+  }
+
+  /** @type {Record<string, number>} */
+  const seats = {};
+  for (const event of shop.EVENTS) {
+    seats[event] = (await shop.read({ event })).seats;
+  }
+  if (Object.values(seats).every((left) => left > 0)) {
+    for (const event of shop.EVENTS) {
+      await shop.write(seats[event] - 1, { event });
+    }
+  }
+
+  for (const event of shop.EVENTS) {
+    await shop.unlock(event);
+  }
+}
+
+await buy();

@@ -1,0 +1,188 @@
+// en: The calls of the shop. Write `await` before each one. You do not need to change this file.
+// es: Las llamadas de la tienda. Escribe `await` antes de cada una. No necesitas cambiar este archivo.
+import { connect } from "node:net";
+import { basename } from "node:path";
+
+if (!process.env.SHOP_URL) {
+  console.error(`Run it with / Ejecútalo con: last-ticket exercise N -- node ${basename(process.argv[1] ?? "")}`);
+  process.exit(1);
+}
+
+const SHOP = new URL(process.env.SHOP_URL);
+export const BUYER = process.env.BUYER ?? "";
+export const PURCHASE = process.env.PURCHASE ?? "";
+export const EVENTS = (process.env.EVENTS ?? "").split(" ");
+
+/**
+ * en: Reads the stock. With a token, the shop refuses writes with a lower token from now on.
+ * es: Lee el inventario. Con un token, la tienda rechaza desde ahora las escrituras con un token menor.
+ * @param {{ event?: string, token?: number }} [options]
+ * @returns {Promise<{ seats: number, version: number }>}
+ */
+export function read(options = {}) {
+  return call("GET", "stock", named(options), ({ seats, version }) => ({ seats, version }));
+}
+
+/**
+ * en: Stores the number of free seats and sells one ticket. Returns whether the shop accepted the write.
+ * en: It refuses a token that is lower than one it has seen, and a version that is not the current one.
+ * es: Guarda el número de asientos libres y vende un boleto. Devuelve si la tienda aceptó la escritura.
+ * es: Rechaza un token menor que otro que ya vio, y una versión que no es la actual.
+ * @param {number} seats
+ * @param {{ event?: string, token?: number, version?: number, tickets?: number }} [options]
+ * @returns {Promise<boolean>}
+ */
+export function write(seats, options = {}) {
+  if (arguments.length > 2) throw new TypeError(NOT_NAMED);
+  return call("POST", "stock", { seats, ...named(options) }, (reply) => "ok" in reply);
+}
+
+/**
+ * en: Waits for the lock, and returns its fencing token.
+ * es: Espera el bloqueo y devuelve su fencing token.
+ * @param {...string} names
+ * @returns {Promise<number>}
+ */
+export function lock(...names) {
+  return call("POST", "lock", { name: names }, (reply) => reply.token);
+}
+
+/**
+ * en: Returns the token, or null if the lock is busy.
+ * es: Devuelve el token, o null si el bloqueo está ocupado.
+ * @param {...string} names
+ * @returns {Promise<number | null>}
+ */
+export function tryLock(...names) {
+  return call("POST", "lock", { name: names, wait: false }, (reply) => reply.token ?? null);
+}
+
+/**
+ * en: Returns whether this copy holds the lock at this moment.
+ * es: Devuelve si esta copia tiene el bloqueo en este momento.
+ * @param {string} name
+ * @returns {Promise<boolean>}
+ */
+export function holds(name) {
+  return call("GET", "lock", { name }, (reply) => Boolean(reply.held));
+}
+
+/**
+ * en: Releases the lock. Does nothing if it has expired.
+ * es: Libera el bloqueo. No hace nada si ya caducó.
+ * @param {...string} names
+ * @returns {Promise<void>}
+ */
+export function unlock(...names) {
+  return call("POST", "unlock", { name: names }, () => undefined);
+}
+
+/**
+ * en: Returns whether a payment is recorded for this purchase.
+ * es: Devuelve si hay un pago registrado para esta compra.
+ * @returns {Promise<boolean>}
+ */
+export function isPaid() {
+  return call("GET", "payment", {}, (reply) => Boolean(reply.paid));
+}
+
+/**
+ * en: Records the payment, and returns whether the record is new.
+ * es: Registra el pago y devuelve si el registro es nuevo.
+ * @returns {Promise<boolean>}
+ */
+export function recordPayment() {
+  return call("POST", "payment", {}, (reply) => Boolean(reply.created));
+}
+
+/**
+ * en: Charges the card, but only once for each key. Returns whether a reply came.
+ * en: Without a reply, the card may or may not be charged.
+ * es: Cobra a la tarjeta, pero solo una vez por clave. Devuelve si llegó una respuesta.
+ * es: Sin respuesta, puede que se haya cobrado o puede que no.
+ * @param {{ key?: string }} [options]
+ * @returns {Promise<boolean>}
+ */
+export function charge(options = {}) {
+  return call("POST", "charge", named(options), (reply) => "ok" in reply);
+}
+
+// en: The rest of this file sends the calls, and finds errors that JavaScript would hide.
+// es: El resto de este archivo envía las llamadas y detecta errores que JavaScript ocultaría.
+
+const NOT_NAMED = `
+ en: put the options into one object, as in write(0, { token }), read({ event }) or charge({ key })
+ es: pon las opciones en un solo objeto, como write(0, { token }), read({ event }) o charge({ key })
+`.trim();
+const NOT_AWAITED = `
+ en: this call needs "await". Wait for each call before the next: no Promise.all, map or forEach.
+ es: a esta llamada le falta "await". Espera cada llamada antes de la siguiente: sin Promise.all, map ni forEach.
+`.trim();
+
+/**
+ * en: The call that has no reply yet.
+ * es: La llamada que aún no tiene respuesta.
+ * @type {{ origin: Error, isAwaited: boolean } | undefined}
+ */
+let unfinished;
+
+process.on("exit", () => {
+  if (!unfinished || unfinished.isAwaited) return;
+  const caller = unfinished.origin.stack?.split("\n").slice(1).find((line) => !line.includes(import.meta.url));
+  console.error(`${caller?.match(/([^/]+:\d+):\d+\)?$/)?.[1] ?? "?"}: ${NOT_AWAITED}`);
+  process.exitCode = 1;
+});
+
+/** @param {object} options */
+function named(options) {
+  if (options?.constructor !== Object) throw new TypeError(NOT_NAMED);
+  return options;
+}
+
+/**
+ * en: Returns a promise that sends its request only when the program waits for it.
+ * es: Devuelve una promesa que solo envía su petición cuando el programa la espera.
+ * @template T
+ * @param {string} method
+ * @param {string} path
+ * @param {object} parameters
+ * @param {(reply: Record<string, number>) => T} resultOf
+ * @returns {Promise<T>}
+ */
+function call(method, path, parameters, resultOf) {
+  if (unfinished) {
+    unfinished.isAwaited = false;
+    process.exit(1);
+  }
+  const current = { origin: new Error(), isAwaited: false };
+  unfinished = current;
+  const body = JSON.stringify(parameters, (_, value) => (Number.isNaN(value) ? "NaN" : value));
+  /** @type {Promise<T> | undefined} */
+  let result;
+  const start = () => {
+    current.isAwaited = true;
+    return (result ??= send(method, path, body).finally(() => (unfinished = undefined)).then(resultOf));
+  };
+  return {
+    then: (onResult, onError) => start().then(onResult, onError),
+    catch: (onError) => start().catch(onError),
+    finally: (onEnd) => start().finally(onEnd),
+    [Symbol.toStringTag]: "Promise",
+  };
+}
+
+/**
+ * en: Sends one HTTP request. The judge starts the program many times, and a plain socket loads fastest.
+ * es: Envía una petición HTTP. El juez inicia el programa muchas veces, y un socket carga más rápido.
+ * @param {string} method
+ * @param {string} path
+ * @param {string} body
+ * @returns {Promise<Record<string, number>>}
+ */
+async function send(method, path, body) {
+  const socket = connect(Number(SHOP.port), SHOP.hostname).setEncoding("utf8");
+  socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
+  let reply = "";
+  for await (const part of socket) reply += part;
+  return JSON.parse(reply.slice(reply.indexOf("\r\n\r\n")));
+}

@@ -1,0 +1,86 @@
+//! The order of the workshop: what a learner does after each lab and each exercise.
+//!
+//! The labs and the judge both print their last lines from here. A test compares them with the plans in
+//! `workshop/README.md` and `workshop/LEEME.md`.
+
+use std::path::Path;
+
+use crate::Lang;
+use crate::cli::lang::tr;
+use Part::{Exercise, Lab, Worksheet};
+
+/// A part of a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The lab with this number.
+    Lab(usize),
+    /// The exercise with this number.
+    Exercise(usize),
+    /// The worksheet for the learner's own service.
+    Worksheet,
+}
+
+/// The plan for half a day, which has all parts.
+#[rustfmt::skip]
+const WHOLE: &[Part] = &[
+    Lab(1), Lab(2), Lab(3), Exercise(1),
+    Lab(8), Exercise(2),
+    Lab(4), Lab(5), Exercise(3), Exercise(4),
+    Lab(12), Exercise(5),
+    Lab(6), Exercise(6),
+    Lab(10), Lab(9), Exercise(7),
+    Lab(7), Lab(11), Worksheet,
+];
+
+/// The plan for 90 minutes.
+#[rustfmt::skip]
+const SHORT: &[Part] = &[
+    Lab(1), Lab(2), Lab(3), Exercise(1),
+    Lab(5), Exercise(3), Exercise(4),
+    Lab(12), Lab(6), Exercise(6), Worksheet,
+];
+
+impl Part {
+    /// Returns the command that starts this part. `program` is the beginning of the command, such as `last-ticket`.
+    pub fn command(self, program: &str, lang: Lang) -> String {
+        let arguments = match self {
+            Lab(number) => format!("lab {number}"),
+            Exercise(number) => format!("exercise {number}"),
+            Worksheet => "lab worksheet".to_owned(),
+        };
+        tr!(lang, "{program} {arguments}", "{program} {arguments} --lang es")
+    }
+
+    /// Returns the lines that name the next part, and that of the short plan if it is another one.
+    pub fn what_follows(self, program: &str, lang: Lang) -> String {
+        let [whole, short] =
+            [WHOLE, SHORT].map(|plan| plan.iter().copied().skip_while(|part| *part != self).nth(1));
+        let mut lines = Vec::new();
+        if let Some(next) = whole.map(|part| part.command(program, lang)) {
+            lines.push(tr!(lang, "Next:    {next}", "Sigue:  {next}"));
+        }
+        if let Some(next) = short.filter(|_| short != whole).map(|part| part.command(program, lang)) {
+            lines.push(tr!(lang, "In the plan for 90 minutes: {next}", "En el plan de 90 minutos: {next}"));
+        }
+        if [whole, short].contains(&Some(Worksheet)) {
+            lines.push(tr!(
+                lang,
+                "The worksheet is about your own service. Then follow docs/your-service.md.",
+                "La hoja de trabajo trata de tu propio servicio. Después sigue docs/your-service.md."
+            ));
+        }
+        lines.join("\n")
+    }
+}
+
+/// Returns the word that starts this program in any folder: its name, or its path if the learner or cargo has used one.
+pub fn program() -> String {
+    const NAME: &str = "last-ticket";
+    let started = std::env::args_os().next().unwrap_or_default();
+    let path = Some(Path::new(&started)).filter(|path| started != NAME && path.ends_with(NAME));
+    match path.and_then(|path| std::path::absolute(path).ok()?.into_os_string().into_string().ok()) {
+        Some(path) if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) => path,
+        Some(path) => format!("'{}'", path.replace('\'', r"'\''")),
+        None => NAME.to_owned(),
+    }
+}

@@ -1,0 +1,71 @@
+//! What is special in JavaScript: a package.json, promises, and errors that the language would hide.
+
+use crate::support::{Folder, Run};
+
+/// Judges a program whose second line is the first of `code`.
+fn judge(folder: &Folder, arguments: &str, code: &str) -> Run {
+    folder.write("mine.mjs", &format!("import * as shop from './shop.mjs';\n{code}"));
+    folder.run(&format!("{arguments} -- node mine.mjs"))
+}
+
+#[test]
+fn the_starters_run_beside_a_package_of_either_type() {
+    let Some(folder) = Folder::with_node("es") else { return };
+    for package in ["{}", r#"{"type": "commonjs"}"#, r#"{"type": "module"}"#] {
+        folder.write("package.json", package);
+        folder.run("1 --lang es -- node 01-race.mjs").shows(1, "2 boletos para 1 asiento");
+    }
+    let helper = folder.read("shop.mjs");
+    assert!(helper.contains(" * Espera el bloqueo") && !helper.contains(" the "), "{helper}");
+}
+
+#[test]
+fn a_forgotten_await_is_named_with_its_line() {
+    let Some(folder) = Folder::with_node("en") else { return };
+    for (line, code) in [
+        (2, "shop.lock('gala');\nawait shop.read();"),
+        (3, "await shop.lock('gala');\nif (shop.read().seats > 0) await shop.write(0);"),
+        (2, "while (!shop.tryLock('gala'));\ntry { await shop.read(); } catch {}"),
+        (2, "['a', 'b'].forEach(async (name) => { await shop.lock(name); });"),
+        (2, "await Promise.all([shop.read(),\nshop.read()]);"),
+    ] {
+        judge(&folder, "1", code).shows(3, &format!("| mine.mjs:{line}: this call needs \"await\""));
+    }
+    let Some(folder) = Folder::with_node("es") else { return };
+    judge(&folder, "1 --lang es", "shop.read();").shows(3, "| mine.mjs:2: a esta llamada le falta \"await\"");
+}
+
+#[test]
+fn an_exception_shows_the_line_of_the_learner() {
+    let Some(folder) = Folder::with_node("en") else { return };
+    for (code, reason) in [
+        ("await shop.is_paid();", "shop.is_paid is not a function"),
+        ("const = 1;", "SyntaxError"),
+        ("await shop.write(0, 1);", "put the options into one object"),
+        ("await shop.write(0, { token: 1 }, { version: 1 });", "put the options into one object"),
+        ("await shop.charge(shop.PURCHASE);", "put the options into one object"),
+    ] {
+        let run = judge(&folder, "1", &format!("await shop.read();\n{code}"));
+        assert!(!run.shows(3, reason).shows(3, "mine.mjs:3").err.contains("needs \"await\""), "{run:?}");
+    }
+    judge(&folder, "1", "await shop.write(0, { tokn: 1 });").shows(3, "`tokn` is unknown");
+    judge(&folder, "1", "await shop.write((await shop.read()).seat - 1);").shows(3, "cannot be \"NaN\"");
+}
+
+#[test]
+fn the_calls_that_no_solution_uses_work_too() {
+    let Some(folder) = Folder::with_node("en") else { return };
+    let code = "const token = await shop.tryLock('año');
+        console.log(token, await shop.tryLock('año'), await shop.holds('año'), await shop.holds('other'));
+        shop.read({ token }).then((stock) => console.log(stock)).finally(() => process.exit(9));";
+    judge(&folder, "1", code).shows(3, "| 1 null true false\n  | { seats: 1, version: 1 }");
+}
+
+#[test]
+fn without_node_the_judge_says_what_to_install() {
+    let folder = Folder::new();
+    for (lang, advice) in [("en", "Install Node.js 18+"), ("es", "Instala Node.js 18+")] {
+        let mut judge = folder.command(&format!("1 --lang {lang} -- node 01-race.mjs"));
+        Run::of(judge.env("PATH", folder.path("."))).shows(3, advice);
+    }
+}
