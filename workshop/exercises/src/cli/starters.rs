@@ -104,7 +104,7 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> Strin
     )
 }
 
-/// Says how to get the starter if it is not here. A learner who comes from a lab may not have it yet.
+/// Says how to get the starter if it is not here. After a lab, the learner may not have it yet.
 pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
     let file = language.file(exercise.file);
     if Path::new(&file).exists() {

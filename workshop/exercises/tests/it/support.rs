@@ -67,6 +67,8 @@ impl Folder {
     pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_exercises"));
         command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m").env_remove("LAB_LANG");
+        // With this variable, Node loads its certificates at each start, which takes most of the time.
+        command.env_remove("NODE_EXTRA_CA_CERTS");
         for argument in arguments.split_whitespace() {
             match argument {
                 "python3" => command.args([PYTHON.as_deref().unwrap(), "-S"]),
