@@ -162,3 +162,38 @@ impl Body for WatchedBody {
         SizeHint::with_exact(self.0.len() as u64)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::http::Connections;
+
+    #[tokio::test]
+    async fn a_request_waits_for_its_group_on_an_open_connection_and_is_the_first_thing_written_to_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url =
+            format!("http://{}/buy", listener.local_addr().expect("an address")).parse().expect("a URL");
+        let client = Connections::default().take(&url, false).expect("a client").client;
+        let evidence = Arc::<Mutex<Evidence>>::default();
+        let mut group = Departure::group(2, true, Arc::clone(&evidence));
+        let departure = group.remove(0);
+        let send = tokio::spawn(async move {
+            let mut request = Request::new(reqwest::Method::POST, url);
+            let _in_flight = departure.prepare(&client, &mut request).await;
+            client.execute(request).await
+        });
+
+        let accepted = tokio::time::timeout(Duration::from_secs(60), listener.accept()).await;
+        let (mut stream, _) =
+            accepted.expect("a connection while the group is incomplete").expect("accepted");
+        assert_eq!(evidence.lock().sent, 0);
+        drop(group);
+        let mut first = [0; 9];
+        stream.read_exact(&mut first).await.expect("a request on the same connection");
+        assert_eq!((&first, evidence.lock().sent), (b"POST /buy", 1));
+        send.abort();
+    }
+}

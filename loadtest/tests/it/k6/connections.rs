@@ -1,15 +1,17 @@
 //! Connections, packed bodies and asynchronous requests, beside the real k6, with a server that writes its own bytes.
 
 use std::path::Path;
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Command;
 
 use super::parity::assert_same;
 use super::{echo_server, script};
-use crate::loadtest;
+use crate::{command, loadtest, run};
 
 async fn raw_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -145,4 +147,35 @@ async fn the_report_of_goose_counts_a_corrupt_body_as_a_failure() {
     let report = std::fs::read_to_string(folder.path().join("r.json")).unwrap();
     let report: serde_json::Value = report.parse().unwrap();
     assert_eq!(report["raw_metrics"]["requests"]["GET /bytes/200/ff"]["fail_count"], 1, "{report}");
+}
+
+#[tokio::test]
+async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
+    let openssl = |words: &str, folder: &Path| {
+        let mut command = Command::new("openssl");
+        command.args(words.split(' ')).current_dir(folder).kill_on_drop(true);
+        command
+    };
+    let folder = script("export default () => console.log('status', http.get(__ENV.URL).status);");
+    let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=shop -keyout key -out cert \
+               -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+    let Ok(made) = openssl(new, folder.path()).output().await else {
+        return testkit::skip("openssl on the PATH");
+    };
+    assert!(made.status.success(), "{made:?}");
+    let mut server = openssl("s_server -www -accept 127.0.0.1:0 -key key -cert cert", folder.path());
+    let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(server.stdout.take().unwrap()).lines();
+    let url = loop {
+        if let Some(address) = lines.next_line().await.unwrap().unwrap().strip_prefix("ACCEPT ") {
+            break format!("https://{address}");
+        }
+    };
+    for (issuers, flag, status) in
+        [("cert", "", 200), ("s.js", "", 0), ("s.js", " --insecure-skip-tls-verify", 200)]
+    {
+        let mut command = command(&format!("run s.js -e URL={url}{flag}"), folder.path());
+        let (_, text) = run(command.env("SSL_CERT_FILE", issuers)).await;
+        assert!(text.contains(&format!("status {status}\n")), "{issuers}{flag}");
+    }
 }
