@@ -12,6 +12,9 @@
 //! # Ok(()) }
 //! ```
 //!
+//! The crate is not on crates.io. In `Cargo.toml`, name the URL of its repository, or your clone:
+//! `lock-client = { git = "file:///path/to/last-ticket" }`. The repository's `docs/your-service.md` has a complete shop.
+//!
 //! # How it works
 //!
 //! * **One session per process.** The first acquire opens a session, and a task keeps it alive. All clones of a
