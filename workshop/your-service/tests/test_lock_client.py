@@ -1,0 +1,157 @@
+"""The Python lock client, against a real cluster."""
+
+import json
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from servers import PATIENCE, WithServers, free_port, request, until
+
+# `servers` puts its folder on the path.
+from lock_client import LockClient, LockError, LockTimeout, LockUnavailable
+
+
+class LockClientTests(WithServers):
+    def setUp(self):
+        super().setUp()
+        self.start_nodes(1, 2, 3)
+        self.leader()
+
+    def client(self, urls=None, **settings):
+        return LockClient(urls or self.urls, **{"token": self.TOKEN, **settings})
+
+    def take(self, client, name="door"):
+        with client.lock(name, wait=PATIENCE) as grant:
+            return grant.fencing_token
+
+    def wait_for_a_waiter(self):
+        until(lambda: any(lock["waiters"] for lock in self.locks()), "a waiter")
+
+    def assert_nothing_is_left(self):
+        until(lambda: self.ask(self.leader(), "/v1/cluster")[1]["sessions"] == 0, "the end of all sessions")
+        self.assertEqual(self.locks(), [])
+
+    def proxy(self, loses_reply):
+        """Returns the URL of a proxy to the leader, and the requests that it has passed on. `cut_off` stops it."""
+        leader, seen = self.ports[self.leader()], []
+        self.cut_off = cut_off = threading.Event()
+
+        class Proxy(BaseHTTPRequestHandler):
+            def forward(self):
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
+                if cut_off.is_set():
+                    return
+                seen.append((self.command, self.path, body))
+                status, answer = request(leader, self.command, self.path, body, dict(self.headers))
+                if not loses_reply(seen):
+                    self.send_response_only(status)
+                    self.end_headers()
+                    self.wfile.write(json.dumps(answer).encode() if answer else b"")
+
+            do_PUT = do_POST = do_DELETE = forward
+
+        server = ThreadingHTTPServer(("127.0.0.1", free_port()), Proxy)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return f"http://127.0.0.1:{server.server_port}", seen
+
+    def test_threads_that_share_a_client_take_turns_with_growing_tokens(self):
+        client, steps = self.client(), []
+
+        def work(_):
+            with client.lock("door", wait=PATIENCE) as grant:
+                steps.append(grant.fencing_token)
+                time.sleep(0.002)
+                steps.append(grant.fencing_token)
+
+        list(self.threads.map(work, range(50)))
+        self.assertEqual(steps, sorted(steps))
+        self.assertEqual(len(set(steps)), 50)
+        self.assert_nothing_is_left()
+
+    def test_a_rush_of_threads_opens_few_sessions(self):
+        url, seen = self.proxy(loses_reply=lambda _: False)
+        client = self.client([url], ttl=300)
+
+        def give_up_soon(_):
+            with self.assertRaises(LockTimeout), client.lock("door", wait=0.2):
+                self.fail("granted twice")
+
+        with client.lock("door"):
+            waiter = self.threads.submit(self.take, client)
+            self.wait_for_a_waiter()
+            list(self.threads.map(give_up_soon, range(50)))
+            self.assertEqual(len({path for method, path, _ in seen if method == "PUT"}), 2)
+        self.assertEqual(waiter.result(), 2)
+
+    def test_the_url_of_one_follower_is_enough(self):
+        follower = self.leader() % 3 + 1
+        self.assertEqual(self.take(self.client([self.urls[follower - 1]])), 1)
+
+    def test_holder_and_waiter_continue_after_the_leader_is_killed(self):
+        self.change_the_leader(lambda leader: leader.kill())
+
+    def test_holder_and_waiter_continue_after_the_leader_is_paused(self):
+        self.change_the_leader(lambda leader: leader.pause())
+
+    def change_the_leader(self, stop):
+        with self.client(ttl=8).lock("door") as grant:
+            waiter = self.threads.submit(self.take, self.client())
+            self.wait_for_a_waiter()
+            stop(self.members.pop(self.leader()))
+            # For a whole time to live, so a keep-alive must reach the new leader.
+            self.assertFalse(grant.wait_until_lost(8) or waiter.done())
+            self.assertEqual(self.locks()[0]["holder"]["fencing_token"], grant.fencing_token)
+        # Long before the waiter's own wait is over.
+        self.assertGreater(waiter.result(PATIENCE / 2), grant.fencing_token)
+
+    def test_each_request_whose_reply_is_lost_is_repeated_with_the_same_ids(self):
+        url, seen = self.proxy(loses_reply=lambda seen: seen.count(seen[-1]) == 1)
+        self.assertEqual(self.take(self.client([url], ttl=300)), 1)
+        until(lambda: seen[-1][0] == "DELETE" and seen.count(seen[-1]) > 1, "the second close")
+        self.assertEqual([method for method, _, _ in dict.fromkeys(seen)], ["PUT", "POST", "DELETE"])
+        self.assertTrue(all(seen.count(sent) > 1 for sent in seen), seen)
+        self.assert_nothing_is_left()
+
+    def test_a_grant_that_the_caller_never_receives_is_released(self):
+        url, _ = self.proxy(loses_reply=lambda seen: seen[-1][1].endswith("/acquisitions"))
+        with self.assertRaises(LockUnavailable), self.client([url], ttl=300).lock("door", wait=0):
+            self.fail("granted")
+        self.assert_nothing_is_left()
+        self.assertEqual(self.take(self.client()), 2, "token 1 was granted")
+
+    def test_an_error_in_the_block_and_a_wait_that_ends_leave_nothing(self):
+        client = self.client(ttl=300)
+        with self.assertRaises(KeyboardInterrupt), client.lock("door", "window"):
+            for wait in (0, 0.2):
+                with self.assertRaises(LockTimeout), client.lock("window", wait=wait):
+                    self.fail("granted twice")
+            raise KeyboardInterrupt
+        self.assert_nothing_is_left()
+
+    def test_a_holder_that_is_cut_off_knows_the_loss_before_the_next_holder_begins(self):
+        url, _ = self.proxy(loses_reply=lambda _: False)
+        with self.client([url], ttl=3).lock("door") as grant:
+            self.assertFalse(grant.is_lost())
+            self.cut_off.set()
+            with self.client().lock("door", wait=PATIENCE):
+                self.assertTrue(grant.is_lost())
+
+    def test_a_holder_learns_that_an_administrator_has_broken_its_lock(self):
+        with self.client().lock("door") as grant:
+            body = {"fencing_token": grant.fencing_token}
+            self.assertEqual(self.ask(self.leader(), "/v1/locks/door/break", "POST", body)[0], 200)
+            self.assertTrue(grant.wait_until_lost(PATIENCE))
+
+    def test_a_rejected_request_is_not_repeated_and_says_why(self):
+        for client, name, reason in [
+            (self.client(token="wrong"), "door", "401"),
+            (self.client(ttl=0.1), "door", "ttl_ms"),
+            (self.client(), "", "names"),
+        ]:
+            with self.assertRaisesRegex(LockError, reason) as raised:
+                self.take(client, name)
+            self.assertIs(type(raised.exception), LockError)
+        for urls in ([], "", ["127.0.0.1:8501"], ["http://127.0.0.1:port"]):
+            self.assertRaises(ValueError, LockClient, urls)
