@@ -1,7 +1,8 @@
 //! The body of a request. An object becomes a form, and a multipart form if it has a file.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rquickjs::{Object, Result, Value};
+use rquickjs::function::This;
+use rquickjs::{Function, Object, Result, Value};
 
 use super::call::{Call, bytes, given, is_binary, members, text};
 
@@ -15,7 +16,7 @@ pub(super) fn encode<'js>(call: &Call<'js>, body: &Value<'js>) -> Result<(Vec<u8
     if body.is_string() || is_binary(body)? {
         return Ok((bytes(body)?, None));
     }
-    if !body.is_object() || body.is_array() {
+    if !body.is_object() || is_list(body)? || is_a(body, "Date")? {
         return Err(call.error("a body is a string, an ArrayBuffer, or an object with the fields of a form"));
     }
     let fields = sorted_members(body)?;
@@ -29,7 +30,8 @@ pub(super) fn encode<'js>(call: &Call<'js>, body: &Value<'js>) -> Result<(Vec<u8
     let escape = |text: &str| utf8_percent_encode(text, ESCAPED).to_string().replace(' ', "+");
     let mut pairs = Vec::new();
     for (name, value) in fields {
-        for value in if value.is_array() { value.get()? } else { vec![value] } {
+        let is_repeated = value.is_array() || is_a(&value, "Set")?;
+        for value in if is_repeated { items(&value)? } else { vec![value] } {
             pairs.push(format!("{}={}", escape(&name), escape(&field_text(&value, 0)?)));
         }
     }
@@ -75,16 +77,58 @@ fn field_text(value: &Value, depth: usize) -> Result<String> {
     if value.is_null() || value.is_undefined() {
         return Ok("<nil>".to_owned());
     }
+    if let Some(number) = value.as_float() {
+        return Ok(number_text(number));
+    }
     if !value.is_object() || depth == DEPTH_MAX {
         return text(value);
     }
-    let is_list = value.is_array();
-    let mut parts = Vec::new();
-    for (key, part) in if is_list { members(value)? } else { sorted_members(value)? } {
-        let part = field_text(&part, depth + 1)?;
-        parts.push(if is_list { part } else { format!("{key}:{part}") });
+    if is_a(value, "Date")? {
+        let Some(time) = method(value, "toJSON")?.get::<Option<String>>()? else {
+            return Ok("<nil>".to_owned());
+        };
+        let time = time.trim_end_matches('Z').trim_end_matches('0').trim_end_matches('.');
+        return Ok(format!("{} +0000 UTC", time.replace('T', " ")));
     }
-    Ok(format!("{}[{}]", if is_list { "" } else { "map" }, parts.join(" ")))
+    let part = |part: &Value| field_text(part, depth + 1);
+    if is_list(value)? {
+        return Ok(format!("[{}]", items(value)?.iter().map(part).collect::<Result<Vec<_>>>()?.join(" ")));
+    }
+    let members =
+        sorted_members(value)?.into_iter().map(|(key, value)| Ok(format!("{key}:{}", part(&value)?)));
+    Ok(format!("map[{}]", members.collect::<Result<Vec<_>>>()?.join(" ")))
+}
+
+/// Go prints a large or small number with an exponent of two digits, unless k6 stores it as a whole number.
+fn number_text(number: f64) -> String {
+    let is_whole = number.fract() == 0.0 && number.abs() <= 2f64.powi(53);
+    match format!("{number:e}")
+        .split_once('e')
+        .and_then(|(digits, power)| Some((digits, power.parse().ok()?)))
+    {
+        Some((digits, power @ (..-4 | 6i32..))) if !is_whole => format!("{digits}e{power:+03}"),
+        _ if number.is_infinite() => if number > 0.0 { "+Inf" } else { "-Inf" }.to_owned(),
+        _ => number.to_string(),
+    }
+}
+
+fn is_list(value: &Value) -> Result<bool> {
+    let is_typed_array =
+        value.as_object().map_or(Ok(false), |array| array.contains_key("BYTES_PER_ELEMENT"))?;
+    Ok(value.is_array() || is_typed_array || is_a(value, "Set")? || is_a(value, "Map")?)
+}
+
+fn is_a(value: &Value, class: &str) -> Result<bool> {
+    let Some(object) = value.as_object() else { return Ok(false) };
+    Ok(object.is_instance_of(value.ctx().globals().get::<_, Value>(class)?))
+}
+
+fn method<'js>(value: &Value<'js>, name: &str) -> Result<Value<'js>> {
+    value.get::<Object>()?.get::<_, Function>(name)?.call((This(value.clone()),))
+}
+
+fn items<'js>(list: &Value<'js>) -> Result<Vec<Value<'js>>> {
+    list.ctx().globals().get::<_, Object>("Array")?.get::<_, Function>("from")?.call((list.clone(),))
 }
 
 fn sorted_members<'js>(object: &Value<'js>) -> Result<Vec<(String, Value<'js>)>> {
