@@ -1,19 +1,24 @@
 //! The modules `k6/crypto` and `k6/encoding`, and the global `crypto`.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use base64::engine::GeneralPurpose;
 use base64::prelude::*;
-use hmac::digest::block_api::BlockSizeUser;
-use hmac::{KeyInit as _, Mac as _, SimpleHmac};
+use rquickjs::object::Property;
 use rquickjs::{Object, Result, Value};
-use sha2::Digest;
 
 use super::call::{Call, bytes};
+use super::hashes::{ALGORITHMS, Hasher};
+use crate::failure::Exit;
 use crate::limits;
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     let module = call.object(&[
         ("hexEncode", |call| call.give(hex::encode(bytes(&call.arg(0))?))),
-        ("hmac", |call| hash(call, &call.text(0)?, Some(&bytes(&call.arg(1))?), 2)),
+        ("hmac", |call| hash_once(call, start(call, Some(&bytes(&call.arg(1))?))?, 2)),
+        ("createHash", |call| hasher_object(call, start(call, None)?)),
+        ("createHMAC", |call| hasher_object(call, start(call, Some(&bytes(&call.arg(1))?))?)),
         ("randomBytes", |call| match call.number(0)? as usize {
             size @ 1..=limits::DATA_BYTES => {
                 call.give_buffer(&rand::random_iter().take(size).collect::<Vec<u8>>())
@@ -21,13 +26,9 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
             _ => Err(call.error(format!("randomBytes() returns 1 to {} bytes", limits::DATA_BYTES))),
         }),
     ])?;
-    for name in ["md5", "sha1", "sha256", "sha384", "sha512"] {
-        module.set(name, call.function(move |call| hash(call, name, None, 0))?)?;
+    for (name, start) in ALGORITHMS {
+        module.set(name, call.function(move |call| hash_once(call, start(None), 0))?)?;
     }
-    call.add_unsupported(
-        &module,
-        &["createHash", "createHMAC", "md4", "ripemd160", "sha512_224", "sha512_256"],
-    )?;
     Ok(module)
 }
 
@@ -62,18 +63,46 @@ pub(super) fn global<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     Ok(crypto)
 }
 
-/// Hashes the argument `at`, and returns the result in the encoding that the next argument names.
-fn hash<'js>(call: &Call<'js>, algorithm: &str, key: Option<&[u8]>, at: usize) -> Result<Value<'js>> {
-    let digest = match algorithm {
-        "md5" => digest::<md5::Md5>,
-        "sha1" => digest::<sha1::Sha1>,
-        "sha256" => digest::<sha2::Sha256>,
-        "sha384" => digest::<sha2::Sha384>,
-        "sha512" => digest::<sha2::Sha512>,
-        other => return Err(call.unsupported(format!("the hash `{other}`"))),
+/// Starts the hash that the first argument names.
+fn start(call: &Call, key: Option<&[u8]>) -> Result<Box<dyn Hasher>> {
+    let wanted = call.text(0)?;
+    let Some((_, start)) = ALGORITHMS.into_iter().find(|(name, _)| *name == wanted) else {
+        let names = ALGORITHMS.map(|(name, _)| name).join(", ");
+        let why = format!("there is no hash `{wanted:.60}`: use {names}");
+        // k6 throws for an HMAC, and ends the test for a hash.
+        return Err(if key.is_some() { call.error(why) } else { call.stop(Exit::Script, why) });
     };
-    let hash = digest(key, &bytes(&call.arg(at))?);
-    match call.text(at + 1)?.as_str() {
+    Ok(start(key))
+}
+
+fn hasher_object<'js>(call: &Call<'js>, hasher: Box<dyn Hasher>) -> Result<Value<'js>> {
+    let hasher = Rc::new(RefCell::new(hasher));
+    let updated = Rc::clone(&hasher);
+    let update = call.function(move |call| {
+        let data = bytes(&call.arg(0))?;
+        updated.borrow_mut().add(&data);
+        call.give(())
+    });
+    let digest = call.function(move |call| {
+        let hash = hasher.borrow().result();
+        encode(call, hash, 0)
+    });
+    // The methods are hidden, so that `setup` can return the object, as in k6.
+    let object = Object::new(call.ctx.clone())?;
+    object.prop("update", Property::from(update?))?;
+    object.prop("digest", Property::from(digest?))?;
+    call.give(object)
+}
+
+/// Hashes the argument `at`. The next argument is the encoding.
+fn hash_once<'js>(call: &Call<'js>, mut hasher: Box<dyn Hasher>, at: usize) -> Result<Value<'js>> {
+    hasher.add(&bytes(&call.arg(at))?);
+    encode(call, hasher.result(), at + 1)
+}
+
+/// Returns a hash in the encoding that the argument `at` names.
+fn encode<'js>(call: &Call<'js>, hash: Vec<u8>, at: usize) -> Result<Value<'js>> {
+    match call.text(at)?.as_str() {
         "hex" => call.give(hex::encode(hash)),
         "binary" => call.give_buffer(&hash),
         name @ ("base64" | "base64url" | "base64rawurl") => {
@@ -81,12 +110,6 @@ fn hash<'js>(call: &Call<'js>, algorithm: &str, key: Option<&[u8]>, at: usize) -
         }
         _ => Err(call.error("the encoding of a hash is hex, base64, base64url, base64rawurl or binary")),
     }
-}
-
-fn digest<D: Digest + BlockSizeUser>(key: Option<&[u8]>, data: &[u8]) -> Vec<u8> {
-    let Some(key) = key else { return D::digest(data).to_vec() };
-    let mac = SimpleHmac::<D>::new_from_slice(key).expect("HMAC takes a key of any length");
-    mac.chain_update(data).finalize().into_bytes().to_vec()
 }
 
 fn alphabet(name: &str) -> GeneralPurpose {

@@ -12,6 +12,7 @@ mod crypto;
 mod data;
 mod execution;
 mod globals;
+mod hashes;
 mod http;
 mod k6;
 mod metrics;

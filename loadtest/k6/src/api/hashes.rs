@@ -1,0 +1,44 @@
+//! The hashes and HMACs of `k6/crypto`.
+
+use hmac::digest::block_api::BlockSizeUser;
+use hmac::digest::{Digest, FixedOutput, Update};
+use hmac::{KeyInit as _, SimpleHmac};
+
+/// Starts a hash, or an HMAC if there is a key.
+pub(super) type Start = fn(Option<&[u8]>) -> Box<dyn Hasher>;
+
+pub(super) const ALGORITHMS: [(&str, Start); 9] = [
+    ("md4", start::<md4::Md4>),
+    ("md5", start::<md5::Md5>),
+    ("ripemd160", start::<ripemd::Ripemd160>),
+    ("sha1", start::<sha1::Sha1>),
+    ("sha256", start::<sha2::Sha256>),
+    ("sha384", start::<sha2::Sha384>),
+    ("sha512", start::<sha2::Sha512>),
+    ("sha512_224", start::<sha2::Sha512_224>),
+    ("sha512_256", start::<sha2::Sha512_256>),
+];
+
+pub(super) trait Hasher {
+    fn add(&mut self, data: &[u8]);
+
+    /// Returns the hash of the data so far. More data may follow.
+    fn result(&self) -> Vec<u8>;
+}
+
+impl<T: FixedOutput + Clone> Hasher for T {
+    fn add(&mut self, data: &[u8]) {
+        Update::update(self, data);
+    }
+
+    fn result(&self) -> Vec<u8> {
+        self.clone().finalize_fixed().to_vec()
+    }
+}
+
+fn start<D: Digest + FixedOutput + BlockSizeUser + Clone + 'static>(key: Option<&[u8]>) -> Box<dyn Hasher> {
+    match key {
+        Some(key) => Box::new(SimpleHmac::<D>::new_from_slice(key).expect("HMAC takes a key of any length")),
+        None => Box::new(D::new()),
+    }
+}
