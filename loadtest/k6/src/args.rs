@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::FalseyValueParser;
+use clap::ArgAction;
+use clap::builder::{BoolishValueParser, FalseyValueParser, OsStringValueParser, TypedValueParser as _};
 
 use crate::field::parse_duration;
 
@@ -17,6 +18,10 @@ pub struct RunArgs {
     /// Add a variable to __ENV; repeatable
     #[arg(short, long, env = "LOADTEST_ENV", hide_env_values = true, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
+
+    /// A JSON file with options; the script can replace them [default: ~/.config/k6/config.json, if it exists]
+    #[arg(short, long, env = "K6_CONFIG", value_name = "FILE", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub config: Option<PathBuf>,
 
     /// Number of virtual users (VUs)
     #[arg(short = 'u', long, env = "LOADTEST_VUS")]
@@ -57,6 +62,15 @@ pub struct RunArgs {
     /// Ignore the thresholds
     #[arg(long, env = "K6_NO_THRESHOLDS", value_parser = FalseyValueParser::new())]
     pub no_thresholds: bool,
+
+    /// Print and write no summary, and do not call handleSummary
+    #[arg(long, env = "K6_NO_SUMMARY", value_parser = FalseyValueParser::new())]
+    pub no_summary: bool,
+
+    /// With false, __ENV has only the variables of --env
+    #[arg(long, env = "K6_INCLUDE_SYSTEM_ENV_VARS", value_name = "BOOL", value_parser = BoolishValueParser::new())]
+    #[arg(action = ArgAction::Set, num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true")]
+    pub include_system_env_vars: bool,
 
     /// Accept any certificate of a server
     #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY", value_parser = FalseyValueParser::new())]

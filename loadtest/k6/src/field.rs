@@ -1,27 +1,46 @@
 //! Reads options as leniently as k6: names in any case, and numbers with or without quotes.
 //!
-//! Each value remembers its path, so that an error can name its line in the script.
+//! Each value remembers its path, so that an error can name its line in the script or the configuration, or its variable.
 
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::failure::{Exit, Failure};
 use crate::limits;
-use crate::sources::Sources;
+use crate::sources::{self, Sources};
+
+/// What has set an option.
+#[derive(Clone)]
+pub(crate) enum Origin {
+    File { path: String, text: Arc<str> },
+    Script,
+    Variable(String),
+    Flag,
+}
+
+/// The origin of each option at the top.
+pub(crate) type Origins = Vec<(String, Origin)>;
 
 /// A value in the options.
 pub(crate) struct Field<'a> {
     pub(crate) value: Value,
     path: Vec<String>,
+    pub(crate) origins: &'a Origins,
     sources: &'a Sources,
     on_warning: &'a dyn Fn(String),
 }
 
 impl<'a> Field<'a> {
-    pub(crate) fn root(value: Value, sources: &'a Sources, on_warning: &'a dyn Fn(String)) -> Self {
-        Self { value, path: vec!["options".to_owned()], sources, on_warning }
+    pub(crate) fn root(
+        value: Value,
+        origins: &'a Origins,
+        sources: &'a Sources,
+        on_warning: &'a dyn Fn(String),
+    ) -> Self {
+        Self { value, path: vec!["options".to_owned()], origins, sources, on_warning }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -29,7 +48,25 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn invalid(&self, why: impl Display) -> Failure {
-        Exit::Options.because(format!("{}: {}: {why}", self.sources.locate(&self.path), self.path.join(".")))
+        // The scenario of the short form has other names for two options.
+        let option = match self.path.get(1).map_or("", String::as_str) {
+            "maxDuration" => "duration",
+            "startVUs" => "vus",
+            option => option,
+        };
+        let origin = self.origins.iter().find(|(name, _)| name.eq_ignore_ascii_case(option));
+        let place = match origin.map(|(_, origin)| origin) {
+            Some(Origin::Variable(name)) => name.clone(),
+            Some(Origin::File { path, text }) => {
+                format!(
+                    "{}: {}",
+                    sources::locate_in(&[(path, text)], &self.path[1..]),
+                    self.path[1..].join(".")
+                )
+            }
+            _ => format!("{}: {}", self.sources.locate(&self.path), self.path.join(".")),
+        };
+        Exit::Options.because(format!("{place}: {why}"))
     }
 
     pub(crate) fn warn(&self, why: impl Display) {

@@ -20,6 +20,7 @@
 //! | the plan | `schedule` | computes which VU works when |
 //! | | `options`, `threshold`, `args`, `field` | read the options, the thresholds and the flags |
 //! | basics | `metrics`, `sources`, [`condition`], `failure`, `limits` | samples, files, comparisons, errors, limits |
+//! | | `linking` | the formats and the exports of the modules |
 
 mod api;
 mod args;
@@ -34,6 +35,7 @@ mod field;
 mod http;
 mod life_cycle;
 mod limits;
+mod linking;
 mod load;
 mod meeting;
 mod metrics;

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use rquickjs::{Function, Value};
+use rquickjs::Value;
 
 use crate::failure::{Exit, Failure};
 use crate::field::Field;
 use crate::metrics::BuiltIn;
 use crate::options::{self, Executor, Options};
 use crate::schedule::{self, Assignment};
-use crate::script::{self, Script};
+use crate::script::{self, Exported, Script};
 use crate::test::{self, Test};
+use crate::threshold::Verdict;
 use crate::vu::{OnStop, Vu};
 use crate::{api, attack, limits, monitor, scenarios, summary};
 
@@ -55,27 +56,23 @@ pub(crate) fn run(test: &Arc<Test>) -> Result<Outcome, Failure> {
 
 fn read_options(script: &Script) -> Result<Options, Failure> {
     let test = &script.vu.test;
-    let (json, functions) = script.attempt(|| {
-        // JSON would turn NaN into null, and a mistake into a default.
-        let keep_nan: Function = script
-            .ctx
-            .eval("(_, value) => typeof value === 'number' && !isFinite(value) ? `${value}` : value")?;
-        let json =
-            script.ctx.json_stringify_replacer(script.exports.get::<_, Value>("options")?, keep_nan)?;
+    let (options, functions) = script.attempt(|| {
         let exports = script.exports.props().collect::<rquickjs::Result<Vec<(String, Value)>>>()?;
         let functions: Vec<_> =
             exports.into_iter().filter(|(_, value)| value.is_function()).map(|(name, _)| name).collect();
-        Ok((json.map(|json| json.to_string()).transpose()?, functions))
+        Ok((script.exports.get("options")?, functions))
     })?;
     if functions.is_empty() {
         let advice = "add `export default function () { … }`";
         return Err(Exit::Other.because(format!("{} exports no function: {advice}", test.sources.main)));
     }
+    let json = script.export(options, Exported::Options)?.filter(|json| json != "null");
     let exported = serde_json::from_str(json.as_deref().unwrap_or("{}")).map_err(|_| {
         Exit::Options.because(format!("{}: `options` must be an object", test.sources.locate(&["options"])))
     })?;
     let warn = |message| test.warn(message);
-    let root = Field::root(options::merge(exported, &test.env, &test.args), &test.sources, &warn);
+    let (merged, origins) = options::merge(exported, &test.args, &warn)?;
+    let root = Field::root(merged, &origins, &test.sources, &warn);
     Options::read(root, &functions, &test.args, &mut test.metrics.lock())
 }
 
@@ -128,7 +125,7 @@ fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
 fn setup(test: &Arc<Test>, timeout: Duration) -> Result<Option<String>, Failure> {
     script::load(Vu::new(test, 0, OnStop::Interrupt), |script| {
         let data = call_phase(script, "setup", None, timeout, Exit::SetupTimeout)?;
-        script.attempt(|| api::to_json(&data))
+        script.export(data, Exported::SetupData)
     })
 }
 
@@ -163,14 +160,18 @@ fn call_phase<'js>(
     result.map_err(|ended| ended.into_failure(&script.vu, late))
 }
 
+fn summarize(test: &Arc<Test>, verdicts: &[Verdict]) -> String {
+    let data = summary::data(test, verdicts);
+    let custom = if test.options().has_handle_summary { handle_summary(test, &data) } else { Ok(None) };
+    let custom = custom.inspect_err(|failure| test.log("ERRO", &failure.message)).unwrap_or_default();
+    summary::write(test, data, verdicts, custom)
+}
+
 fn judge(test: &Arc<Test>) -> Outcome {
     let thresholds = test.options().thresholds.iter();
     let verdicts: Vec<_> =
         thresholds.map(|rule| rule.judge(&mut test.metrics.lock(), test.elapsed())).collect();
-    let data = summary::data(test, &verdicts);
-    let custom = if test.options().has_handle_summary { handle_summary(test, &data) } else { Ok(None) };
-    let custom = custom.inspect_err(|failure| test.log("ERRO", &failure.message)).unwrap_or_default();
-    let summary = summary::write(test, data, &verdicts, custom);
+    let summary = if test.args.no_summary { String::new() } else { summarize(test, &verdicts) };
 
     let missed: Vec<_> = verdicts.iter().filter(|verdict| !verdict.is_met).map(ToString::to_string).collect();
     if test.is_marked_failed.load(Relaxed) {

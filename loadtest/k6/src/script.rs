@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Instant;
 
-use rquickjs::loader::{ImportAttributes, Loader, Resolver};
-use rquickjs::{Coerced, Context, Ctx, Exception, Function, Module, Object, Runtime, Value};
+use rquickjs::{Coerced, Context, Ctx, Exception, Function, Object, Runtime, Value};
 
+use crate::api::{Call, Imports};
 use crate::failure::{Exit, Failure};
 use crate::vu::Vu;
-use crate::{api, event_loop, limits, sources};
+use crate::{api, event_loop, limits};
 
 /// A script whose init code has run.
 pub(crate) struct Script<'js> {
@@ -24,23 +24,45 @@ pub(crate) enum Ended {
     Threw(String),
 }
 
+/// A value that leaves the engine in which it was made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Exported {
+    Options,
+    SetupData,
+}
+
 /// Starts an engine, runs the init code, and then `work`.
 pub(crate) fn load<T>(vu: Vu, work: impl FnOnce(&Script) -> Result<T, Failure>) -> Result<T, Failure> {
     let vu = Rc::new(vu);
-    let source = vu.test.sources.module(&vu.test.sources.main).map_err(|why| Exit::Other.because(why))?;
-    let context = engine(&vu).map_err(|error| Exit::Other.because(format!("cannot start a VU: {error}")))?;
-    context.with(|ctx| {
-        let result = match init(&vu, &ctx, &source) {
-            Ok(exports) => work(&Script { vu: Rc::clone(&vu), ctx, exports }),
-            Err(error) => {
-                let late = format!("the init code takes more than {:?}", limits::INIT_TIME);
-                Err(explain(&vu, &ctx, error).into_failure(&vu, Exit::Script.because(late)))
-            }
-        };
-        vu.events.take();
-        vu.response_class.take();
-        result
-    })
+    let sources = &vu.test.sources;
+    sources.module(&sources.main).map_err(|why| Exit::Other.because(why))?;
+    let mut work = Some(work);
+    loop {
+        let version = sources.linking.version();
+        let context =
+            engine(&vu).map_err(|error| Exit::Other.because(format!("cannot start a VU: {error}")))?;
+        let result = context.with(|ctx| {
+            let result = match init(&vu, &ctx) {
+                // More exports are known now, and only a new engine can get them.
+                _ if sources.linking.version() != version && !vu.is_interrupted() => None,
+                Ok(exports) => {
+                    vu.is_in_init.set(false);
+                    work.take().map(|work| work(&Script { vu: Rc::clone(&vu), ctx: ctx.clone(), exports }))
+                }
+                Err(error) => {
+                    let late = format!("the init code takes more than {:?}", limits::INIT_TIME);
+                    Some(Err(explain(&vu, &ctx, error).into_failure(&vu, Exit::Script.because(late))))
+                }
+            };
+            api::forget_modules(&ctx);
+            vu.events.take();
+            vu.response_class.take();
+            result
+        });
+        if let Some(result) = result {
+            return result;
+        }
+    }
 }
 
 impl<'js> Script<'js> {
@@ -63,6 +85,25 @@ impl<'js> Script<'js> {
             let late = Exit::Script.because("the script takes too long to convert a value");
             explain(&self.vu, &self.ctx, error).into_failure(&self.vu, late)
         })
+    }
+
+    /// Converts a value to JSON as k6 does. `None` is `undefined`.
+    pub(crate) fn export(&self, value: Value<'js>, what: Exported) -> Result<Option<String>, Failure> {
+        let (json, refused) = self.attempt(|| {
+            let convert =
+                Call::new(&self.vu, &self.ctx).compile("export.js", include_str!("api/export.js"))?;
+            let is_proxy = Function::new(self.ctx.clone(), |value: Value| value.is_proxy())?;
+            // An option that is NaN gets the same error as other wrong options, with its line.
+            let result: Object = convert.call((value, is_proxy, what == Exported::Options))?;
+            Ok((result.get("json")?, result.get::<_, Option<String>>("refused")?))
+        })?;
+        let Some(refused) = refused else { return Ok(json) };
+        let (name, title) = match what {
+            Exported::Options => ("options", "`options`"),
+            Exported::SetupData => ("setup", "the result of setup()"),
+        };
+        let place = self.vu.test.sources.locate(&[name]);
+        Err(Exit::Other.because(format!("{place}: {title} must be plain data: found {refused}")))
     }
 
     /// Parses JSON. `None` is `undefined`.
@@ -95,17 +136,16 @@ fn engine(vu: &Rc<Vu>) -> rquickjs::Result<Context> {
     Context::full(&runtime)
 }
 
-fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>, source: &str) -> rquickjs::Result<Object<'js>> {
+fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
     api::install_globals(vu, ctx)?;
-    let (module, evaluated) = Module::declare(ctx.clone(), vu.test.sources.main.as_str(), source)?.eval()?;
-    event_loop::finish(vu, evaluated.into_value())?;
-    vu.is_in_init.set(false);
-    let exports = module.namespace()?;
-    // A script that reads its own options sees what the flags have changed.
+    let (exports, evaluated) = api::run_main(&Call::new(vu, ctx))?;
+    event_loop::finish(vu, evaluated.map_or_else(|| Value::new_undefined(ctx.clone()), Into::into))?;
+    // A script that reads its own options sees what the configuration, the variables and the flags have changed.
     if let (Some(merged), Some(own)) =
         (vu.test.options.get(), exports.get::<_, Value>("options")?.as_object())
     {
-        for name in ["vus", "iterations", "duration", "stages"] {
+        let load = ["vus", "iterations", "duration", "stages"];
+        for name in load.into_iter().chain(merged.from_outside.iter().map(String::as_str)) {
             if let Some(value) = merged.json.get(name)
                 && own.set(name, ctx.json_parse(value.to_string())?).is_err()
             {
@@ -152,52 +192,5 @@ fn explain(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> Ended {
     if vu.is_interrupted() {
         return Ended::Interrupted;
     }
-    Ended::Threw(match text.split('\'').collect::<Vec<_>>()[..] {
-        ["SyntaxError: Could not find export ", name, _, module, ..] => {
-            let why = if api::is_built_in(module) { "is not supported in" } else { "is not exported by" };
-            format!("{}: `{name}` {why} {module}", vu.test.sources.locate(&["import", name]))
-        }
-        _ => api::places(&stack).fold(text, |text, place| format!("{text}\n    at {place}")),
-    })
-}
-
-/// Finds the modules that a script imports. Nothing is downloaded.
-struct Imports(Rc<Vu>);
-
-impl Resolver for Imports {
-    fn resolve<'js>(
-        &mut self,
-        ctx: &Ctx<'js>,
-        base: &str,
-        name: &str,
-        _: Option<ImportAttributes<'js>>,
-    ) -> rquickjs::Result<String> {
-        let sources = &self.0.test.sources;
-        let resolved = if api::is_built_in(name) {
-            Ok(name.to_owned())
-        } else if name.starts_with(['.', '/']) || name.starts_with("file://") {
-            let path = sources::beside(base, name);
-            sources.module(&path).map(|_| path)
-        } else if name.contains("://") {
-            Err(format!("the module {name} is not supported: download it, and import the file"))
-        } else {
-            Err(format!("the module {name} is not supported"))
-        };
-        resolved.map_err(|why| Exception::throw_message(ctx, &format!("{}: {why}", sources.locate(&[name]))))
-    }
-}
-
-impl Loader for Imports {
-    fn load<'js>(
-        &mut self,
-        ctx: &Ctx<'js>,
-        name: &str,
-        _: Option<ImportAttributes<'js>>,
-    ) -> rquickjs::Result<Module<'js>> {
-        if let Some(module) = api::declare_module(&self.0, ctx, name)? {
-            return Ok(module);
-        }
-        let source = self.0.test.sources.module(name).map_err(|why| Exception::throw_message(ctx, &why))?;
-        Module::declare(ctx.clone(), name, source.as_bytes())
-    }
+    Ended::Threw(api::places(&stack).fold(text, |text, place| format!("{text}\n    at {place}")))
 }

@@ -11,10 +11,12 @@ use indexmap::IndexMap;
 use parking_lot::Mutex;
 
 use crate::limits;
+use crate::linking::Linking;
 
 pub(crate) struct Sources {
     /// The path of the script itself.
     pub(crate) main: String,
+    pub(crate) linking: Linking,
     modules: Mutex<IndexMap<String, Arc<str>>>,
     data: Mutex<HashMap<String, Bytes>>,
 }
@@ -22,7 +24,7 @@ pub(crate) struct Sources {
 impl Sources {
     pub(crate) fn new(script: &Path) -> Self {
         let main = if script == "-" { "-".to_owned() } else { beside("", &script.to_string_lossy()) };
-        Self { main, modules: Mutex::default(), data: Mutex::default() }
+        Self { main, linking: Linking::default(), modules: Mutex::default(), data: Mutex::default() }
     }
 
     /// Returns the text of a JavaScript file.
@@ -32,14 +34,19 @@ impl Sources {
             return Ok(Arc::clone(text));
         }
         if path.ends_with(".ts") {
-            return Err(format!("{path}: TypeScript is not supported: compile it to JavaScript first"));
+            return Err(format!("{path}: TypeScript is not supported: {}", self.bundle_advice()));
         }
-        let bytes = read(if path == "-" { "/dev/stdin" } else { path }, limits::SCRIPT_BYTES)?;
-        let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
-        // The engine counts only line feeds as lines.
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
-        Ok(Arc::clone(modules.entry(path.to_owned()).or_insert(text.into())))
+        let text = read_text(if path == "-" { "/dev/stdin" } else { path })?;
+        Ok(Arc::clone(modules.entry(path.to_owned()).or_insert(text)))
+    }
+
+    /// Whether a file has `* as x from 'name'` or `* from 'name'`. The engine does not tell.
+    pub(crate) fn imports_with_star(&self, path: &str, name: &str) -> bool {
+        let Some(text) = self.modules.lock().get(path).cloned() else { return false };
+        let is_in_words = |c: char| c.is_alphanumeric() || c.is_whitespace() || "_$".contains(c);
+        text.match_indices(name).any(|(at, _)| {
+            text[..at].trim_end_matches(['"', '\'']).trim_end_matches(is_in_words).ends_with('*')
+        })
     }
 
     /// Returns the content of a file that the script opens.
@@ -55,16 +62,45 @@ impl Sources {
     /// or for the key of an object. If the script computes a word, the result is the place of the word before it.
     pub(crate) fn locate(&self, words: &[impl AsRef<str>]) -> String {
         let modules = self.modules.lock();
-        let find = |words: &[_]| {
-            modules.iter().find_map(|(path, text)| {
-                let end =
-                    words.iter().try_fold(0, |from, word| find_word(text, from, AsRef::as_ref(word)))?;
-                Some(format!("{path}:{}", text[..end].lines().count()))
-            })
-        };
-        let mut parts = (1..=words.len()).rev().flat_map(|end| (0..end).map(move |start| &words[start..end]));
-        parts.find_map(find).unwrap_or_else(|| self.main.clone())
+        if modules.is_empty() { self.main.clone() } else { locate_in(&Vec::from_iter(&*modules), words) }
     }
+
+    /// The bundle is beside the script, so that `open` finds the same files.
+    fn bundle_advice(&self) -> String {
+        let script = if self.main == "-" { "script.js" } else { &self.main };
+        let bundle = quote(&Path::new(script).with_extension("bundle.js").to_string_lossy());
+        let flags = format!("--bundle --format=esm --external:k6 --outfile={bundle}");
+        format!("convert the script with `npx esbuild {} {flags}`, and run {bundle}", quote(script))
+    }
+}
+
+/// Like [`Sources::locate`], in these files. Returns the first file if none has a word.
+pub(crate) fn locate_in(files: &[(&String, &Arc<str>)], words: &[impl AsRef<str>]) -> String {
+    let find = |words: &[_]| {
+        files.iter().find_map(|(path, text)| {
+            let end = words.iter().try_fold(0, |from, word| find_word(text, from, AsRef::as_ref(word)))?;
+            Some(format!("{path}:{}", text[..end].lines().count()))
+        })
+    };
+    let mut parts = (1..=words.len()).rev().flat_map(|end| (0..end).map(move |start| &words[start..end]));
+    parts.find_map(find).unwrap_or_else(|| files[0].0.clone())
+}
+
+/// Returns a word as a shell needs it, for a command in a message.
+pub(crate) fn quote(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "_-./:@".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Reads a script or a configuration.
+pub(crate) fn read_text(path: &str) -> Result<Arc<str>, String> {
+    let bytes = read(path, limits::SCRIPT_BYTES)?;
+    let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
+    // The engine counts only line feeds as lines.
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n").into())
 }
 
 /// Resolves a path that the file `base` names. One file gets one name, or the engine would load it twice.

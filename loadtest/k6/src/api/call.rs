@@ -4,9 +4,11 @@
 
 use std::fmt::Display;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rquickjs::context::EvalOptions;
 use rquickjs::function::{Constructor, Rest, This};
 use rquickjs::object::Accessor;
 use rquickjs::{
@@ -131,6 +133,31 @@ impl<'js> Call<'js> {
     }
 }
 
+/// Code and its files.
+impl<'js> Call<'js> {
+    pub(super) fn source(&self, path: &str) -> Result<Arc<str>> {
+        self.vu.test.sources.module(path).map_err(|why| self.error(why))
+    }
+
+    /// Evaluates strict code whose value is a function.
+    pub(crate) fn compile(&self, file: &str, code: impl Into<Vec<u8>>) -> Result<Function<'js>> {
+        let mut options = EvalOptions::default();
+        options.filename = Some(file.to_owned());
+        self.ctx.eval_with_options(code, options)
+    }
+
+    /// Returns the file of each frame, the innermost first.
+    pub(super) fn files_on_stack(&self) -> Result<Vec<String>> {
+        // A stack has only ten frames by default.
+        let class: Object = self.ctx.globals().get("Error")?;
+        let limit: Value = class.get("stackTraceLimit")?;
+        class.set("stackTraceLimit", i32::MAX)?;
+        let stack = self.stack();
+        class.set("stackTraceLimit", limit)?;
+        Ok(places(&stack).filter_map(|place| place.rsplitn(3, ':').last()).map(str::to_owned).collect())
+    }
+}
+
 /// Errors.
 impl Call<'_> {
     pub(super) fn error(&self, message: impl Display) -> Error {
@@ -177,7 +204,7 @@ impl Call<'_> {
         ))
     }
 
-    pub(super) fn stack(&self) -> String {
+    fn stack(&self) -> String {
         Exception::from_message(self.ctx.clone(), "").ok().and_then(|error| error.stack()).unwrap_or_default()
     }
 

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use rand::RngExt as _;
 use rquickjs::{Ctx, Object, Result, Value};
 
-use super::call::{Call, Functions, places, text, to_json};
-use super::{crypto, modules, timers};
-use crate::sources;
+use super::call::{Call, Functions, text, to_json};
+use super::{crypto, imports, timers};
 use crate::test::Test;
 use crate::vu::Vu;
+use crate::{args, sources};
 
 const CONSOLE: &Functions = &[
     ("log", |call| log(call, "INFO")),
@@ -28,7 +28,7 @@ pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
     globals.set("console", call.object(CONSOLE)?)?;
     globals.set("crypto", crypto::global(&call)?)?;
     call.add_functions(&globals, timers::TIMERS)?;
-    call.add_functions(&globals, &[("open", open), ("require", modules::require)])?;
+    call.add_functions(&globals, &[("open", open), ("require", imports::require)])?;
     // The engine takes its seed from the clock, so two VUs could draw the same numbers.
     let random: &Functions = &[("random", |call| call.give(call.vu.random.borrow_mut().random::<f64>()))];
     call.add_functions(&globals.get("Math")?, random)
@@ -37,7 +37,12 @@ pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
 /// Sets `__ENV` to the variables of the test and those of a scenario.
 pub(crate) fn set_env(test: &Test, ctx: &Ctx, of_scenario: &[(String, String)]) -> Result<()> {
     let env = Object::new(ctx.clone())?;
-    for (name, value) in test.env.iter().chain(of_scenario.iter().map(|pair| (&pair.0, &pair.1))) {
+    let is_visible = |(name, _): &(&String, _)| {
+        test.args.include_system_env_vars || args::pairs(&test.args.env).any(|flag| flag.0 == **name)
+    };
+    for (name, value) in
+        test.env.iter().filter(is_visible).chain(of_scenario.iter().map(|pair| (&pair.0, &pair.1)))
+    {
         env.set(name, value)?;
     }
     ctx.globals().set("__ENV", env)
@@ -47,6 +52,9 @@ fn log<'js>(call: &Call<'js>, level: &str) -> Result<Value<'js>> {
     let show = |value: &Value| {
         if value.is_function() {
             return Ok("[object Function]".to_owned());
+        }
+        if let Some(symbol) = value.as_symbol() {
+            return Ok(symbol.description()?.get::<Option<String>>()?.unwrap_or_default());
         }
         if value.is_object() && !value.is_error() {
             match to_json(value) {
@@ -63,10 +71,8 @@ fn log<'js>(call: &Call<'js>, level: &str) -> Result<Value<'js>> {
 
 fn open<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("open()")?;
-    let (files, stack) = (&call.vu.test.sources, call.stack());
-    // The path is relative to the module whose init code runs, which is the outermost frame.
-    let module = places(&stack).last().and_then(|place| place.rsplitn(3, ':').last()).unwrap_or(&files.main);
-    let content = files.data(&sources::beside(module, &call.text(0)?)).map_err(|why| call.error(why))?;
+    let path = sources::beside(&imports::running_file(call)?, &call.text(0)?);
+    let content = call.vu.test.sources.data(&path).map_err(|why| call.error(why))?;
     if call.text(1)? == "b" {
         call.give_buffer(&content)
     } else {

@@ -3,10 +3,12 @@
 //! They are written in Rust, because each VU would compile and store its own copy of JavaScript. A function of k6 that is
 //! not implemented exists too, and stops the test with its file and line.
 //!
-//! `globals` uses `modules`, which lists the modules of k6. All of them use `call`.
+//! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and the modules of k6 (`modules`).
+//! All of them use `call`.
 
 mod body;
 mod call;
+mod commonjs;
 mod cookies;
 mod crypto;
 mod data;
@@ -14,6 +16,7 @@ mod execution;
 mod globals;
 mod hashes;
 mod http;
+mod imports;
 mod k6;
 mod metrics;
 mod modules;
@@ -22,6 +25,7 @@ mod response;
 mod timers;
 
 pub(crate) use self::call::{Call, bytes, places, to_json};
+pub(crate) use self::commonjs::forget_modules;
 pub(crate) use self::globals::{install_globals, set_env};
-pub(crate) use self::modules::{declare_module, is_built_in};
+pub(crate) use self::imports::{Imports, run_main};
 pub(crate) use self::response::response;

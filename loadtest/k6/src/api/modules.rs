@@ -1,13 +1,19 @@
-//! Finds a built-in module by its name, for `import` and `require`.
+//! The built-in modules: those of k6, and our replacements for two libraries of jslib.k6.io.
 
-use std::rc::Rc;
+use std::fmt::Write as _;
 
-use rquickjs::{Ctx, Module, Object, Result, Value};
+use rquickjs::{Module, Object, Result};
+use serde_json::json;
 
 use super::call::Call;
 use super::{crypto, data, execution, http, k6, metrics, timers};
+use crate::failure::Exit;
+use crate::sources::quote;
 use crate::summary::text;
-use crate::vu::Vu;
+
+/// The functions that only the real library `k6-utils` has.
+const ONLY_IN_UTILS: &str = "check,getCurrentStageIndex,normalDistributionStages,parseDuration,\
+    tagWithCurrentStageIndex,tagWithCurrentStageProfile";
 
 enum BuiltIn {
     /// Builds the object with the exports.
@@ -17,8 +23,7 @@ enum BuiltIn {
 
 fn find(name: &str) -> Option<BuiltIn> {
     // Any version of a library gets the same functions.
-    let library = name.strip_prefix("https://jslib.k6.io/").and_then(|path| path.split('/').next());
-    Some(BuiltIn::Native(match (name, library) {
+    Some(BuiltIn::Native(match (name, library(name)) {
         ("k6", _) => k6::module,
         ("k6/crypto", _) => crypto::module,
         ("k6/data", _) => data::module,
@@ -33,31 +38,81 @@ fn find(name: &str) -> Option<BuiltIn> {
     }))
 }
 
-pub(crate) fn is_built_in(name: &str) -> bool {
+fn library(url: &str) -> Option<&str> {
+    url.strip_prefix("https://jslib.k6.io/")?.split('/').next()
+}
+
+pub(super) fn is_built_in(name: &str) -> bool {
     find(name).is_some()
 }
 
 /// Declares a built-in module. Its default export has all named exports as members.
-pub(crate) fn declare_module<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>, name: &str) -> Result<Option<Module<'js>>> {
-    let exports = match find(name) {
-        None => return Ok(None),
-        Some(BuiltIn::Source(source)) => return Module::declare(ctx.clone(), name, source).map(Some),
-        Some(BuiltIn::Native(build)) => build(&Call::new(vu, ctx))?,
+pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> {
+    let (api, mut source) =
+        match find(name).ok_or_else(|| call.error(format!("there is no module {name}")))? {
+            BuiltIn::Native(build) => (build(call)?, "export default import.meta.api;".to_owned()),
+            BuiltIn::Source(source) => (Object::new(call.ctx.clone())?, source.to_owned()),
+        };
+    let only_in_library = match library(name) {
+        Some("k6-utils") => ONLY_IN_UTILS,
+        Some(_) => "humanizeValue",
+        None => "",
     };
-    let names = exports.keys().collect::<Result<Vec<String>>>()?.join(",");
-    let source = format!("export default import.meta.api; export const {{ {names} }} = import.meta.api;");
-    let module = Module::declare(ctx.clone(), name, source)?;
-    module.meta()?.set("api", exports)?;
-    Ok(Some(module))
+    for function in only_in_library.split_terminator(',') {
+        let url = name.to_owned();
+        let refuse = call.function(move |call| {
+            let why =
+                format!("`{function}()` is not supported without its library: {}", download_advice(&url));
+            Err(call.stop(Exit::Script, why))
+        });
+        api.set(function, refuse?)?;
+    }
+    let names = api.keys().collect::<Result<Vec<String>>>()?.join(",");
+    let _ = write!(source, "export const {{ {names} }} = import.meta.api;");
+
+    for (at, missing) in call.vu.test.sources.linking.names(name).iter().enumerate() {
+        let _ = match missing.as_str() {
+            "default" => write!(source, "export * as default from {};", json!(name)),
+            _ => write!(
+                source,
+                "const v{at} = {}; export {{ v{at} as {} }};",
+                value_of(name, missing),
+                json!(missing)
+            ),
+        };
+    }
+    let module = Module::declare(call.ctx.clone(), name, source)?;
+    module.meta()?.set("api", api)?;
+    Ok(module)
 }
 
-pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    call.only_in_init("require()")?;
-    let name = call.text(0)?;
-    match find(&name) {
-        Some(BuiltIn::Native(build)) => call.give(build(call)?),
-        _ => Err(call.unsupported(format!("`require('{name}')`"))),
-    }
+/// Whether k6 has this export, which our module gets only if a script imports it.
+pub(super) fn adds(module: &str, name: &str) -> bool {
+    name == "default" || constant(module, name).is_some()
+}
+
+/// Returns the code for the value that k6 gives to an imported name which our module lacks.
+fn value_of(module: &str, name: &str) -> String {
+    let is_undefined = matches!(module, "k6/http" | "k6/execution") || library(module).is_some();
+    let nothing = if is_undefined { "undefined" } else { "null" };
+    constant(module, name).map_or(nothing.to_owned(), |text| json!(text).to_string())
+}
+
+/// Without its value, a constant such as `TLS_1_2` would switch the option off that it is meant for.
+fn constant(module: &str, name: &str) -> Option<String> {
+    let version = name.strip_prefix("TLS_").map(|version| format!("tls{}", version.replace('_', ".")));
+    let status = ["OCSP_STATUS_", "OCSP_REASON_"].into_iter().find_map(|start| name.strip_prefix(start));
+    version.or(status.map(str::to_lowercase)).filter(|_| module == "k6/http")
+}
+
+pub(super) fn download_advice(url: &str) -> String {
+    let last_part = || url.split(['?', '#']).next()?.rsplit('/').find(|part| !part.is_empty());
+    let file = format!("{}.js", library(url).or_else(last_part).unwrap_or("library").trim_end_matches(".js"));
+    format!(
+        "download it beside the script with `curl -fLo {} {}`, and import './{file}'",
+        quote(&file),
+        quote(url)
+    )
 }
 
 fn summary<'js>(call: &Call<'js>) -> Result<Object<'js>> {

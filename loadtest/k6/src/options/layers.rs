@@ -1,37 +1,55 @@
-//! Merges the options of the script, the `K6_…` variables and the flags. A later one replaces an earlier one.
-
-use std::collections::BTreeMap;
+//! Merges the options of the configuration file, the script, the `K6_…` variables and the flags. A later one replaces an
+//! earlier one as a whole: tags and thresholds of two layers are not combined.
 
 use serde_json::{Map, Value, json};
 
+use super::config;
+use super::variables::{self, from_text};
 use crate::args::{self, RunArgs};
+use crate::failure::Failure;
+use crate::field::{Origin, Origins};
 
 /// The options that describe the load. A layer that has one of them replaces them all.
 const LOAD: [&str; 4] = ["duration", "iterations", "stages", "scenarios"];
 
-/// Returns the merged options. `names` are the options that a variable can set.
+type Layer = Vec<(String, Value, Origin)>;
+
+/// Returns the merged options, and where each comes from. `names` are the options that a variable can set.
 pub(super) fn merge<'a>(
-    mut options: Map<String, Value>,
-    env: &BTreeMap<String, String>,
+    exported: Map<String, Value>,
     args: &RunArgs,
     names: impl Iterator<Item = &'a str>,
-) -> Map<String, Value> {
-    let variable = |name: &'a str| {
-        let mut variables = env.iter().filter_map(|(key, text)| Some((key.strip_prefix("K6_")?, text)));
-        let (_, text) = variables.find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(name))?;
-        Some((name, from_text(name, text)))
-    };
-    for mut layer in [names.filter_map(variable).collect(), flags(args)] {
-        layer.retain(|(_, value)| !value.is_null());
-        if layer.iter().any(|(name, _)| LOAD.contains(name)) {
-            options.retain(|key, _| !LOAD.contains(&key.to_lowercase().as_str()));
+    warn: &dyn Fn(String),
+) -> Result<(Value, Origins), Failure> {
+    let layers = [
+        config::read(args, warn)?.map(|(options, file)| layer(options, &file)).unwrap_or_default(),
+        layer(exported, &Origin::Script),
+        variables::read(args, names, warn)?,
+        layer(flags(args), &Origin::Flag),
+    ];
+    let is_load = |name: &str| LOAD.contains(&name.to_lowercase().as_str());
+    let mut merged = Layer::new();
+    for mut layer in layers {
+        layer.retain(|(name, value, _)| is_set(name, value));
+        if layer.iter().any(|(name, ..)| is_load(name)) {
+            merged.retain(|(name, ..)| !is_load(name));
         }
-        for (name, value) in layer {
-            options.retain(|key, _| !key.eq_ignore_ascii_case(name));
-            options.insert(name.to_owned(), value);
+        for option in layer {
+            merged.retain(|(name, ..)| !name.eq_ignore_ascii_case(&option.0));
+            merged.push(option);
         }
     }
-    options
+    let options = merged.iter().map(|(name, value, _)| (name, value.clone())).collect();
+    Ok((options, merged.into_iter().map(|(name, _, origin)| (name, origin)).collect()))
+}
+
+fn layer(options: impl IntoIterator<Item = (impl Into<String>, Value)>, origin: &Origin) -> Layer {
+    options.into_iter().map(|(name, value)| (name.into(), value, origin.clone())).collect()
+}
+
+/// As in k6, empty tags leave the earlier tags, but empty thresholds replace the earlier ones.
+fn is_set(name: &str, value: &Value) -> bool {
+    !(value.is_null() || (name.eq_ignore_ascii_case("tags") && *value == json!({})))
 }
 
 fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
@@ -42,21 +60,7 @@ fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
         ("duration", args.duration.map(|time| format!("{}s", time.as_secs_f64())).into()),
         text("stages", &args.stage.join(",")),
         text("summaryTrendStats", args.summary_trend_stats.as_deref().unwrap_or_default()),
-        ("tags", (!args.tag.is_empty()).then(|| Value::from_iter(args::pairs(&args.tag))).into()),
+        ("tags", Value::from_iter(args::pairs(&args.tag))),
         ("insecureSkipTLSVerify", args.insecure_skip_tls_verify.then_some(true).into()),
     ]
-}
-
-fn from_text(name: &str, text: &str) -> Value {
-    let items = text.split(',').map(str::trim);
-    let stage = |stage: &str| match stage.split_once(':') {
-        Some((duration, target)) => json!({ "duration": duration, "target": from_text("target", target) }),
-        None => json!({ "duration": stage }),
-    };
-    match name {
-        _ if text.is_empty() => Value::Null,
-        "stages" => items.map(stage).collect(),
-        "summaryTrendStats" | "systemTags" => items.collect(),
-        _ => text.parse().unwrap_or_else(|_| text.into()),
-    }
 }

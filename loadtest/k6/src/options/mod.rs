@@ -2,10 +2,11 @@
 //!
 //! An option of k6 that is not implemented is an error. A name that k6 does not know either gets a warning, as in k6.
 
+mod config;
 mod layers;
 mod scenario;
+mod variables;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
@@ -13,7 +14,7 @@ use serde_json::{Map, Value};
 pub(crate) use self::scenario::{Executor, Rate, Scenario, Stage};
 use crate::args::RunArgs;
 use crate::failure::{Exit, Failure};
-use crate::field::Field;
+use crate::field::{Field, Origin, Origins};
 use crate::metrics::{Metrics, Stat};
 use crate::threshold::{self, Threshold};
 
@@ -28,6 +29,8 @@ const TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
 pub(crate) struct Options {
     /// All options as the script can read them.
     pub(crate) json: Value,
+    /// The names of the options that do not come from the script.
+    pub(crate) from_outside: Vec<String>,
     pub(crate) scenarios: Vec<Scenario>,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) tags: Vec<(String, String)>,
@@ -57,10 +60,13 @@ pub(crate) struct HttpOptions {
     pub(crate) accepts_any_certificate: bool,
 }
 
-/// Returns the options that a script exports, with the changes that variables and flags make.
-pub(crate) fn merge(exported: Map<String, Value>, env: &BTreeMap<String, String>, args: &RunArgs) -> Value {
-    let names = VARIABLES.split(' ').chain(UNSUPPORTED.split(' '));
-    Value::Object(layers::merge(exported, env, args, names))
+/// Returns the options that a script exports, merged with those of the configuration, the variables and the flags.
+pub(crate) fn merge(
+    exported: Map<String, Value>,
+    args: &RunArgs,
+    warn: &dyn Fn(String),
+) -> Result<(Value, Origins), Failure> {
+    layers::merge(exported, args, VARIABLES.split(' ').chain(UNSUPPORTED.split(' ')), warn)
 }
 
 impl Options {
@@ -72,6 +78,8 @@ impl Options {
         metrics: &mut Metrics,
     ) -> Result<Self, Failure> {
         let mut json = root.value.clone();
+        let from_outside = root.origins.iter().filter(|(_, origin)| !matches!(origin, Origin::Script));
+        let from_outside = from_outside.map(|(name, _)| name.clone()).collect();
         let exports = |name: &str| functions.iter().any(|function| function == name);
         let scenarios = scenario::read_all(&mut root, &exports)?;
         json["scenarios"] =
@@ -83,6 +91,7 @@ impl Options {
         };
         let options = Self {
             json,
+            from_outside,
             scenarios,
             setup: timeout_of("setup")?,
             teardown: timeout_of("teardown")?,

@@ -75,8 +75,9 @@ pub(super) fn read_all(root: &mut Field, exports: &dyn Fn(&str) -> bool) -> Resu
 
 /// Returns the scenario that the options at the top describe.
 fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Failure> {
+    let vus_field = root.take("vus", Ok)?;
+    let vus = vus_field.as_ref().map(|vus| vus.parse::<i64>("a whole number")).transpose()?;
     let mut take = |name| root.take(name, |field| Ok(field.value));
-    let vus = take("vus")?;
     let stages = take("stages")?.filter(|stages| *stages != json!([]));
     Ok(Some(match (take("iterations")?, take("duration")?, stages, has_scenarios) {
         (Some(iterations), duration, None, false) => {
@@ -89,8 +90,8 @@ fn short_form(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>, Fa
             json!({ "executor": "ramping-vus", "startVUs": vus, "stages": stages })
         }
         (None, None, None, _) => {
-            if vus.is_some_and(|vus| vus != 1) {
-                root.warn("`vus` has no effect without `duration`, `iterations` or `stages`");
+            if let Some(field) = vus_field.filter(|_| vus != Some(1)) {
+                field.warn("`vus` has no effect without `duration`, `iterations` or `stages`");
             }
             return Ok((!has_scenarios).then(|| json!({ "executor": "per-vu-iterations" })));
         }

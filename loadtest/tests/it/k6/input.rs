@@ -24,7 +24,7 @@ async fn what_is_not_supported_is_named_with_file_and_line() {
             "s.js:2: the module https://example.invalid/a.js is not",
         ),
         ("import './missing.js';", 107, "s.js:2: cannot read missing.js"),
-        ("import {\nother } from 'k6';", 107, "s.js:3: `other` is not supported in k6"),
+        ("import {\nother } from 'k6';", 0, "s.js:3: `other` is not exported by k6"),
         ("export default () => { try {\nhttp.get('').html(); } catch {} };", 107, "loadtest: s.js:3:"),
         ("export default () => http.get('', { auth: 'ntlm' });", 107, "`auth: 'ntlm'` is not supported"),
         ("export default () => http.get('', { header: {} });", 0, "parameter `header` has no effect"),

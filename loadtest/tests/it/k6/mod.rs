@@ -1,12 +1,16 @@
 //! k6 scripts: beside the real k6, with bad input, and with a real shop.
 
 mod audited;
+mod beside;
 mod connections;
 mod input;
+mod libraries;
 mod own_shop;
 mod parity;
+mod settings;
 mod shop;
 mod together;
+mod values;
 
 use std::io::Write as _;
 use std::time::Duration;

@@ -1,0 +1,75 @@
+//! CommonJS and UMD files. As in k6, such a file is the body of a strict function with `module` and `exports`.
+
+use std::fmt::Write as _;
+
+use rquickjs::function::This;
+use rquickjs::{Ctx, Function, Module, Object, Result, Value};
+use serde_json::json;
+
+use super::call::{Call, given};
+
+/// Returns what `require` remembers in this engine. A script that needs none of it does not get it.
+pub(super) fn state<'js>(call: &Call<'js>) -> Result<Object<'js>> {
+    if let Some(state) = call.ctx.userdata::<Object<'js>>() {
+        return Ok(state.clone());
+    }
+    let state = Object::new_proto(call.ctx.clone(), None)?;
+    state.set("modules", Object::new_proto(call.ctx.clone(), None)?)?;
+    call.ctx.store_userdata(state.clone()).map_err(|error| call.error(error))?;
+    Ok(state)
+}
+
+/// Releases the values of [`state`], before the engine is dropped.
+pub(crate) fn forget_modules<'js>(ctx: &Ctx<'js>) {
+    // It fails only while `state` reads the data.
+    let _ = ctx.remove_userdata::<Object<'js>>();
+}
+
+pub(super) fn compile<'js>(call: &Call<'js>, path: &str) -> Result<Function<'js>> {
+    // The first line stays the first line.
+    call.compile(path, format!("(function (module, exports) {{{}\n}})", call.source(path)?))
+}
+
+/// Runs a file, unless it has begun to run before, and returns its exports.
+pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
+    let modules: Object = state(call)?.get("modules")?;
+    if !modules.contains_key(path)? {
+        let (body, module) = (compile(call, path)?, Object::new(call.ctx.clone())?);
+        let exports = Object::new(call.ctx.clone())?;
+        module.set("exports", exports.clone())?;
+        // In a cycle, the other file gets the exports as far as they exist.
+        modules.set(path, module.clone())?;
+        if let Err(error) = body.call::<_, Value>((This(exports.clone()), module, exports)) {
+            modules.remove(path)?;
+            return Err(error);
+        }
+    }
+    let exports = given(modules.get::<_, Object>(path)?.get("exports")?)
+        .ok_or_else(|| call.error(format!("{path}: `module.exports` must not be null or undefined")))?;
+    call.ctx.globals().get::<_, Function>("Object")?.call((exports,))
+}
+
+/// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports on.
+pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
+    let linking = &call.vu.test.sources.linking;
+    let (version, mut source) = (linking.version(), "const all = import.meta.run();".to_owned());
+    for (at, name) in linking.names(path).iter().enumerate() {
+        let name = json!(name);
+        let _ = write!(
+            source,
+            "let v{at}; export {{ v{at} as {name} }}; import.meta.bind(all, {name}, (v) => v{at} = v);"
+        );
+    }
+    let (module, path) = (Module::declare(call.ctx.clone(), path, source)?, path.to_owned());
+    let run = call.function(move |call| {
+        let (exports, linking) = (run(call, &path)?, &call.vu.test.sources.linking);
+        linking.add_all_names(&path, exports.keys().flatten());
+        if linking.version() != version {
+            return Err(call.error(format!("the exports of {path} are known only now")));
+        }
+        call.give(exports)
+    });
+    module.meta()?.set("run", run?)?;
+    module.meta()?.set("bind", call.compile("bind.js", include_str!("bind.js"))?)?;
+    Ok(module)
+}

@@ -1,0 +1,173 @@
+//! Finds and loads the modules of a script, for `import` and for `require`. Nothing is downloaded.
+
+use std::rc::Rc;
+
+use rquickjs::loader::{ImportAttributes, Loader, Resolver};
+use rquickjs::{Ctx, Error, Module, Object, Promise, Result, Value};
+use serde_json::json;
+
+use super::call::Call;
+use super::{commonjs, modules};
+use crate::failure::Exit;
+use crate::linking::Format;
+use crate::sources;
+use crate::vu::Vu;
+
+/// Answers the engine's requests for modules.
+pub(crate) struct Imports(pub(crate) Rc<Vu>);
+
+impl Resolver for Imports {
+    fn resolve<'js>(
+        &mut self,
+        ctx: &Ctx<'js>,
+        base: &str,
+        name: &str,
+        _: Option<ImportAttributes<'js>>,
+    ) -> Result<String> {
+        let (call, sources) = (Call::new(&self.0, ctx), &self.0.test.sources);
+        let module = find(&call, base, name)
+            .map_err(|why| call.error(format!("{}: {why}", sources.locate(&[name]))))?;
+        sources.linking.add_import(base, &module, || sources.imports_with_star(base, name));
+        Ok(module)
+    }
+}
+
+impl Loader for Imports {
+    fn load<'js>(
+        &mut self,
+        ctx: &Ctx<'js>,
+        name: &str,
+        _: Option<ImportAttributes<'js>>,
+    ) -> Result<Module<'js>> {
+        let call = Call::new(&self.0, ctx);
+        match format(&call, name) {
+            Format::BuiltIn => modules::declare(&call, name),
+            Format::CommonJs => commonjs::declare(&call, name),
+            Format::EsModule => declare(&call, name),
+        }
+    }
+}
+
+/// Starts the script. Returns its exports, and a promise if its init code may still be waiting.
+pub(crate) fn run_main<'js>(call: &Call<'js>) -> Result<(Object<'js>, Option<Promise<'js>>)> {
+    let main = call.vu.test.sources.main.as_str();
+    if format(call, main) == Format::CommonJs {
+        return Ok((commonjs::run(call, main)?, None));
+    }
+    let (module, evaluated) = declare(call, main)?.eval().map_err(|error| learn_name(call, error))?;
+    Ok((module.namespace()?, Some(evaluated)))
+}
+
+/// Returns the file whose init code runs: the outermost one since the last `require`.
+pub(super) fn running_file(call: &Call) -> Result<String> {
+    let outer_frames = commonjs::state(call)?.get::<_, Option<usize>>("outerFrames")?.unwrap_or(0);
+    let file = call.files_on_stack()?.into_iter().rev().nth(outer_frames);
+    Ok(file.unwrap_or_else(|| call.vu.test.sources.main.clone()))
+}
+
+pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    call.only_in_init("require()")?;
+    let (name, files) = (call.text(0)?, call.files_on_stack()?);
+    let base = files.first().unwrap_or(&call.vu.test.sources.main);
+    // A library may try a module of Node.js inside `try`. But k6 would load its own modules, and a URL.
+    let k6_has_it = name.starts_with("k6/") || name.starts_with("https://");
+    let module = find(call, base, &name)
+        .map_err(|why| if k6_has_it { call.stop(Exit::Script, why) } else { call.error(why) })?;
+
+    let state = commonjs::state(call)?;
+    let outer_frames: Value = state.get("outerFrames")?;
+    state.set("outerFrames", files.len())?;
+    let exports = match format(call, &module) {
+        Format::CommonJs => commonjs::run(call, &module),
+        Format::EsModule => import_now(call, base, &name, &module, &files),
+        Format::BuiltIn => import_now(call, base, &name, &module, &[])
+            .and_then(|all| Ok(all.get::<_, Option<Object>>("default")?.unwrap_or(all))),
+    };
+    state.set("outerFrames", outer_frames)?;
+    call.give(exports?)
+}
+
+fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
+    let source = call.source(path)?;
+    let module = Module::declare(call.ctx.clone(), path, source.as_bytes())?;
+    // Libraries use it to open a file beside themselves. Other modules need not pay for it.
+    if source.contains("import.meta") {
+        let base = std::path::absolute(path)?.to_string_lossy().into_owned();
+        let resolve = call.function(move |call| match call.text(0)? {
+            url if url.contains("://") => call.give(url),
+            path => call.give(format!("file://{}", sources::beside(&base, &path))),
+        });
+        module.meta()?.set("resolve", resolve?)?;
+    }
+    Ok(module)
+}
+
+/// Runs an ES module, unless it has run before, and returns its exports. `running` are the files on the stack.
+fn import_now<'js>(
+    call: &Call<'js>,
+    base: &str,
+    name: &str,
+    module: &str,
+    running: &[String],
+) -> Result<Object<'js>> {
+    let source = format!("export * as all from {};", json!(name));
+    let importer = Module::declare(call.ctx.clone(), format!("{base} (require)"), source)?;
+    // The engine cannot link a module while that module runs.
+    let needed = call.vu.test.sources.linking.with_imports(module);
+    if let Some(file) = running.iter().find(|file| needed.contains(*file)) {
+        return Err(call.unsupported(format!("`require('{name}')` in a cycle of imports with {file}")));
+    }
+    let (importer, evaluated) = importer.eval().map_err(|error| learn_name(call, error))?;
+    let waits = || Err(call.error(format!("{module} has `await` at its top level: use `import`")));
+    evaluated.result::<Value>().unwrap_or_else(waits)?;
+    importer.get("all")
+}
+
+/// Returns the one name that a module has for all files, or the reason why it cannot be loaded.
+fn find(call: &Call, base: &str, name: &str) -> std::result::Result<String, String> {
+    if modules::is_built_in(name) {
+        return Ok(name.to_owned());
+    }
+    if name.starts_with(['.', '/']) || name.starts_with("file://") {
+        let path = sources::beside(base, name);
+        return call.vu.test.sources.module(&path).map(|_| path);
+    }
+    let advice = match name {
+        _ if name.contains("://") => format!(": {}", modules::download_advice(name)),
+        _ if name.starts_with("k6/") => String::new(),
+        _ => ": name a file by its path, such as './library.js'".to_owned(),
+    };
+    Err(format!("the module {name} is not supported{advice}"))
+}
+
+fn format(call: &Call, module: &str) -> Format {
+    call.vu.test.sources.linking.format(module, || {
+        if modules::is_built_in(module) {
+            return Format::BuiltIn;
+        }
+        // Only a file without `import`, `export` and a top-level `await` is valid as the body of a function.
+        if commonjs::compile(call, module).is_ok() {
+            return Format::CommonJs;
+        }
+        call.ctx.catch();
+        Format::EsModule
+    })
+}
+
+/// If the engine misses an export, adds it for the next start of the init code. Returns the error that ends this start.
+fn learn_name(call: &Call, error: Error) -> Error {
+    if !error.is_exception() {
+        return error;
+    }
+    let (thrown, sources) = (call.ctx.catch(), &call.vu.test.sources);
+    let message = thrown.as_exception().and_then(|error| error.message()).unwrap_or_default();
+    let missing = message.strip_prefix("Could not find export '").and_then(|rest| rest.strip_suffix('\''));
+    let Some((name, module)) = missing.and_then(|rest| rest.split_once("' in module '")) else {
+        return call.ctx.throw(thrown);
+    };
+    let mistake = format!("{}: `{name}` is not exported by {module}", sources.locate(&["import", name]));
+    if sources.linking.add_name(module, name) == Some(Format::BuiltIn) && !modules::adds(module, name) {
+        call.vu.test.warn(format!("{mistake}, so it has no value"));
+    }
+    call.error(mistake)
+}

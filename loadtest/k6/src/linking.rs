@@ -1,0 +1,120 @@
+//! [`Linking`]: what the VUs have learned about the modules of a script.
+//!
+//! The engine needs the names of all exports before any code runs. But a CommonJS file has its names only after it has
+//! run, and k6 lets a script import any name from such a file or from a built-in module. So the first VU learns the names
+//! one by one, and starts its init code again after each. Later VUs know them from the start.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
+
+use parking_lot::Mutex;
+
+/// An error of the engine has at most this many bytes of a module's name.
+const NAME_BYTES_IN_ERROR: usize = 58;
+
+#[derive(Default)]
+pub(crate) struct Linking {
+    modules: Mutex<HashMap<String, Known>>,
+    version: AtomicUsize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    BuiltIn,
+    CommonJs,
+    EsModule,
+}
+
+#[derive(Default)]
+struct Known {
+    format: Option<Format>,
+    imports: BTreeSet<String>,
+    /// The names that the module must export, although the engine cannot see them in its source.
+    names: BTreeSet<String>,
+    /// Whether a module imports this one with `*`.
+    needs_all_names: bool,
+    has_all_names: bool,
+}
+
+impl Linking {
+    /// Returns a number that changes whenever init code that has begun must start again.
+    pub(crate) fn version(&self) -> usize {
+        self.version.load(SeqCst)
+    }
+
+    /// Returns the format of a module. `detect` runs only the first time.
+    pub(crate) fn format(&self, module: &str, detect: impl FnOnce() -> Format) -> Format {
+        self.with(module, |known| known.format).unwrap_or_else(|| {
+            let format = detect();
+            self.with(module, |known| *known.format.insert(format))
+        })
+    }
+
+    pub(crate) fn names(&self, module: &str) -> BTreeSet<String> {
+        self.with(module, |known| known.names.clone())
+    }
+
+    /// Records that `base` imports `module`.
+    pub(crate) fn add_import(&self, base: &str, module: &str, has_star: impl FnOnce() -> bool) {
+        if self.with(base, |known| known.imports.insert(module.to_owned())) && has_star() {
+            self.with(module, |known| {
+                // The file may have run already.
+                if !known.needs_all_names && known.format == Some(Format::CommonJs) {
+                    self.version.fetch_add(1, SeqCst);
+                }
+                known.needs_all_names = true;
+            });
+        }
+    }
+
+    /// Records a name that the engine has not found in a module. Returns the format of the module that now has it.
+    pub(crate) fn add_name(&self, name_in_error: &str, name: &str) -> Option<Format> {
+        let is_meant = |module: &&String| {
+            *module == name_in_error
+                || (name_in_error.len() >= NAME_BYTES_IN_ERROR && module.starts_with(name_in_error))
+        };
+        let meant: Vec<_> = self.modules.lock().keys().filter(is_meant).cloned().collect();
+        let mut added_to = None;
+        // An ES module may pass the name on, with `export *`.
+        for module in meant.iter().flat_map(|module| self.with_imports(module)) {
+            self.with(&module, |known| {
+                let takes_any_name = known.format == Some(Format::CommonJs)
+                    || (known.format == Some(Format::BuiltIn) && meant.contains(&module));
+                if takes_any_name {
+                    if known.names.insert(name.to_owned()) {
+                        self.version.fetch_add(1, SeqCst);
+                    }
+                    added_to = known.format;
+                }
+            });
+        }
+        added_to
+    }
+
+    /// Records the names that a CommonJS file has exported, if an import needs them. As in k6, its first run counts.
+    pub(crate) fn add_all_names(&self, module: &str, names: impl Iterator<Item = String>) {
+        self.with(module, |known| {
+            if known.needs_all_names && !known.has_all_names {
+                known.has_all_names = true;
+                known.names.extend(names);
+                self.version.fetch_add(1, SeqCst);
+            }
+        });
+    }
+
+    /// Returns a module and all that it imports, also indirectly.
+    pub(crate) fn with_imports(&self, module: &str) -> BTreeSet<String> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![module.to_owned()]);
+        while let Some(module) = next.pop() {
+            if found.insert(module.clone()) {
+                self.with(&module, |known| next.extend(known.imports.iter().cloned()));
+            }
+        }
+        found
+    }
+
+    fn with<T>(&self, module: &str, work: impl FnOnce(&mut Known) -> T) -> T {
+        work(self.modules.lock().entry(module.to_owned()).or_default())
+    }
+}

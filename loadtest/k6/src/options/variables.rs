@@ -1,0 +1,102 @@
+//! The `K6_…` variables. Each one sets an option or a flag, or gets a warning.
+//!
+//! A warning never shows the value, which may be a secret.
+
+use std::collections::BTreeMap;
+
+use clap::CommandFactory as _;
+use serde_json::{Value, json};
+
+use crate::args::{self, RunArgs};
+use crate::failure::{Exit, Failure};
+use crate::field::Origin;
+
+/// The options for which k6 reads no variable.
+const WITHOUT_VARIABLE: [&str; 3] = ["executionSegment", "executionSegmentSequence", "tlsVersion"];
+
+/// Returns the options that variables set. `options` are the names of all that could be set.
+pub(super) fn read<'a>(
+    args: &RunArgs,
+    options: impl Iterator<Item = &'a str>,
+    warn: &dyn Fn(String),
+) -> Result<Vec<(String, Value, Origin)>, Failure> {
+    let options: BTreeMap<_, _> = options
+        .filter(|name| !WITHOUT_VARIABLE.contains(name))
+        .map(|name| (variable_of(name), name))
+        .collect();
+    let command = RunArgs::command();
+    let sets_flag =
+        |name: &str| command.get_arguments().any(|flag| flag.get_env().is_some_and(|own| own == name));
+
+    let mut variables = BTreeMap::new();
+    for (name, text) in std::env::vars_os() {
+        variables.insert(name.to_string_lossy().into_owned(), text.to_string_lossy().into_owned());
+    }
+    for (name, text) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
+        // k6 has read its flags before, and passes `-e` on to the options only together with the environment.
+        if sets_flag(&name) || !args.include_system_env_vars {
+            warn(format!("-e {name} only reaches the script: set this variable in the environment"));
+        } else {
+            variables.insert(name, text);
+        }
+    }
+
+    let mut layer = Vec::new();
+    for (name, text) in variables.iter().filter(|(name, _)| name.starts_with("K6_") && !sets_flag(name)) {
+        let wrong = |why: &str| Exit::Options.because(format!("{name}: {why}"));
+        let (option, value) = match options.get(name) {
+            Some(option) => (*option, from_text(option, text)),
+            None if name == "K6_TAGS" => {
+                ("tags", tags(text).ok_or_else(|| wrong("write tags as name:value,name:value"))?)
+            }
+            // k6 cannot read a condition from it, and drops all thresholds instead.
+            None if name == "K6_THRESHOLDS" && !text.is_empty() => {
+                return Err(wrong(
+                    "this variable is not supported: put the thresholds into a file for --config",
+                ));
+            }
+            None => {
+                warn(format!("{name}: this variable has no effect, unless the script reads it"));
+                continue;
+            }
+        };
+        layer.push((option.to_owned(), value, Origin::Variable(name.clone())));
+    }
+    Ok(layer)
+}
+
+/// Converts the text of a variable or a flag to the value of an option.
+pub(super) fn from_text(option: &str, text: &str) -> Value {
+    let items = text.split(',').map(str::trim);
+    let stage = |stage: &str| match stage.split_once(':') {
+        Some((duration, target)) => json!({ "duration": duration, "target": from_text("target", target) }),
+        None => json!({ "duration": stage }),
+    };
+    match option {
+        _ if text.is_empty() => Value::Null,
+        "stages" => items.map(stage).collect(),
+        "summaryTrendStats" | "systemTags" => items.collect(),
+        "userAgent" => text.into(),
+        _ => text.parse().unwrap_or_else(|_| text.into()),
+    }
+}
+
+/// As in k6, spaces belong to the name or the value, and a value has no colon.
+fn tags(text: &str) -> Option<Value> {
+    if text.trim().is_empty() {
+        return Some(Value::Null);
+    }
+    text.split(',').map(|tag| tag.split_once(':').filter(|(_, value)| !value.contains(':'))).collect()
+}
+
+/// Returns `K6_NO_VU_CONNECTION_REUSE` for `noVUConnectionReuse`.
+fn variable_of(option: &str) -> String {
+    let words =
+        option.replace("TLS", "Tls").replace("VU", "Vu").replace("IP", "Ip").replace("tlsAuth", "tlsauth");
+    let mut name = "K6_".to_owned();
+    for letter in words.chars() {
+        name.extend(letter.is_uppercase().then_some('_'));
+        name.push(letter.to_ascii_uppercase());
+    }
+    name
+}

@@ -1,0 +1,145 @@
+//! Imports: CommonJS and UMD files, names that a module lacks, and the advice for what cannot be loaded.
+
+use std::path::Path;
+
+use tokio::process::Command;
+
+use super::beside::{folder, ours, same, same_as};
+
+const ITERATION: &str = "export default function () {}";
+
+#[tokio::test]
+async fn commonjs_and_umd_files_run_by_import_and_by_require() {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
+    let lines = same(&scripts, "libraries.js", 0).await;
+    assert!(lines.contains(r#"order: ["first","plain","last"]"#) && !lines.contains("throws"), "{lines}");
+}
+
+#[tokio::test]
+async fn the_script_itself_may_be_commonjs() {
+    let code = "const { check } = require('k6');
+        const { seats } = require('./module.js');
+        exports.options = { iterations: 2, thresholds: { checks: ['rate==1'] } };
+        exports.setup = () => seats;
+        module.exports.default = (data) => { console.log('>>', data, exports.options.iterations); check(0, { ok: false }); };";
+    let files = folder(&[
+        ("s.js", code),
+        ("module.js", "import { count } from './count.js'; export const seats = count;"),
+        ("count.js", "exports.count = 7;"),
+        ("function.js", "module.exports = function () {};"),
+    ]);
+    assert_eq!(same(files.path(), "s.js -i 3", 99).await, "7 3");
+    same(files.path(), "function.js", 255).await;
+}
+
+#[tokio::test]
+async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
+    // The engine shortens a long path in its error.
+    let long = format!("{}/library.js", "long".repeat(20));
+    let from_long = format!("import {{ a, nope }} from './{long}'; console.log('>>', a, nope);");
+    for (code, status, lines) in [
+        ("import { nope, sleep } from 'k6'; import { none } from 'k6/http'; sleep(0);", 0, ""),
+        (
+            "import { a } from 'k6'; import { b, TLS_1_2 } from 'k6/http'; console.log('>>', a, b, TLS_1_2);",
+            0,
+            "null undefined tls1.2",
+        ),
+        ("import { nope } from 'k6'; nope();", 107, ""),
+        ("import { nope } from 'k6'; export function later() { nope(); }", 0, ""),
+        (&from_long, 0, "1 undefined"),
+        ("import { nope } from './module.js';", 107, ""),
+        ("import nope from './module.js';", 107, ""),
+    ] {
+        let code = format!("{code}\n{ITERATION}");
+        let files =
+            folder(&[("s.js", &code), (&long, "exports.a = 1;"), ("module.js", "export const a = 1;")]);
+        // With its search for extensions, k6 finds the last two mistakes earlier, and exits with 255.
+        assert_eq!(
+            same(files.path(), "K6_AUTO_EXTENSION_RESOLUTION=false s.js", status).await,
+            lines,
+            "{code}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn what_cannot_be_loaded_is_named_with_the_next_step() {
+    let utils = "https://jslib.k6.io/k6-utils/1.4.0/index.js";
+    let parser = "https://jslib.k6.io/papaparse/5.1.1/index.js";
+    let advice = |file, url| format!("`curl -fLo {file} {url}`, and import './{file}'");
+    for (code, status, message) in [
+        (
+            format!("import {{ parseDuration, nope }} from '{utils}';"),
+            0,
+            "s.js:1: `nope` is not exported by".to_owned(),
+        ),
+        (
+            format!(
+                "import utils from '{utils}'; console.log(utils.randomItem(['a'] ), require('{utils}').randomItem(['b']));"
+            ),
+            0,
+            "a b".to_owned(),
+        ),
+        (
+            format!("import * as all from '{utils}'; try {{ all.parseDuration('1s'); }} catch {{}}"),
+            107,
+            advice("k6-utils.js", utils),
+        ),
+        (format!("import Papa from '{parser}';"), 107, advice("papaparse.js", parser)),
+        (
+            "try { require('k6/ws'); } catch {}".to_owned(),
+            107,
+            "the module k6/ws is not supported".to_owned(),
+        ),
+        (
+            "try { require('fs'); } catch (error) { console.log(error); }".to_owned(),
+            0,
+            "name a file by its path".to_owned(),
+        ),
+        ("import './throws.js';".to_owned(), 107, "Error: broken\n    at throws.js:2:".to_owned()),
+        (
+            "import './cycle.js';".to_owned(),
+            107,
+            "`require('./s.js')` in a cycle of imports with cycle.js".to_owned(),
+        ),
+        ("require('./s.js');".to_owned(), 107, "in a cycle of imports with s.js".to_owned()),
+    ] {
+        let files = folder(&[
+            ("s.js", &format!("{code}\n{ITERATION}")),
+            ("throws.js", "exports.a = 1;\nthrow new Error('broken');"),
+            ("cycle.js", "require('./s.js');"),
+        ]);
+        let (exit, text) = ours(files.path(), "s.js").await;
+        assert_eq!((exit, text.contains(&message)), (Some(status), true), "{code}: {text}");
+    }
+}
+
+#[tokio::test]
+async fn the_command_in_the_refusal_of_typescript_gives_a_script_with_the_same_verdict() {
+    let code = "import http from 'k6/http';
+        import type { Options } from 'k6/options';
+        import { Seat } from './lib/seat.ts';
+        import { verify } from './lib/verify.js';
+        const row: string = open('./row.txt');
+        export const options: Options = { thresholds: { checks: ['rate==1'] } };
+        export default function (): void { console.log('>>', row, Seat.Sold, typeof http.get, verify(false)); }";
+    let files = folder(&[
+        ("tests/s.ts", code),
+        ("tests/row.txt", "A"),
+        ("tests/lib/seat.ts", "export enum Seat { Free, Sold }"),
+        ("tests/lib/verify.js", "const k6 = require('k6'); exports.verify = (ok) => k6.check(ok, { ok });"),
+    ]);
+    let (status, text) = ours(files.path(), "tests/s.ts").await;
+    assert_eq!((status, text.contains("and run tests/s.bundle.js")), (Some(255), true));
+
+    let shell = async |command: &str| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", command]).env("npm_config_yes", "true").env("npm_config_prefer_offline", "true");
+        crate::run(shell.current_dir(files.path()).kill_on_drop(true)).await.0
+    };
+    if shell("npx esbuild --version").await != Some(0) {
+        return testkit::skip("npx, and the package esbuild from its registry");
+    }
+    assert_eq!(shell(text.split('`').nth(1).unwrap()).await, Some(0));
+    assert_eq!(same_as(files.path(), ["tests/s.bundle.js", "tests/s.ts"], 99).await, "A 1 function false");
+}

@@ -1,0 +1,139 @@
+//! The configuration file and the `K6_…` variables.
+
+use super::beside::{folder, ours, same};
+
+/// Exports the options of the variable `OWN`, and logs the ones in effect.
+const SCRIPT: &str = "import exec from 'k6/execution';
+export const options = JSON.parse(__ENV.OWN || '{}');
+export default function () {
+  const { scenarios, userAgent } = exec.test.options;
+  const tags = Object.entries(options.tags || {}).sort().join(' ');
+  console.log(`>> ${Object.values(scenarios)[0].iterations || 1} iterations, tags [${tags}], agent ${userAgent || '-'}`);
+}";
+/// Its threshold is missed if the iterations have its tag.
+const CONFIG: &str = r#"{
+  "iterations": 2, "tags": { "from": "file" }, "userAgent": "file",
+  "thresholds": { "iterations{from:file}": ["count<1"] }
+}"#;
+
+#[tokio::test]
+async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_both() {
+    let files = folder(&[("s.js", SCRIPT), ("c.json", CONFIG)]);
+    let of_file = "2 iterations, tags [from,file], agent file";
+    for (line, status, in_effect) in [
+        ("K6_CONFIG=c.json s.js", 99, of_file),
+        ("K6_CONFIG=missing.json s.js -c c.json", 99, of_file),
+        ("s.js -e K6_CONFIG=c.json", 0, "1 iterations, tags [], agent -"),
+        (r#"OWN={"tags":{},"thresholds":null} s.js --config c.json"#, 99, of_file),
+        (r#"OWN={"thresholds":{}} s.js -c c.json"#, 0, of_file),
+        (
+            r#"OWN={"iterations":3,"tags":{"a":"1"}} s.js -c c.json"#,
+            0,
+            "3 iterations, tags [a,1], agent file",
+        ),
+        (
+            r#"OWN={"scenarios":{"a":{"executor":"per-vu-iterations"}}} s.js -c c.json"#,
+            99,
+            "1 iterations, tags [from,file], agent file",
+        ),
+        (
+            r#"OWN={"tags":{"a":"1"}} K6_TAGS=from:file,b: K6_USER_AGENT=1.50 K6_ITERATIONS=4 s.js -c c.json"#,
+            99,
+            "4 iterations, tags [b, from,file], agent 1.50",
+        ),
+        (
+            "K6_TAGS=from:file K6_ITERATIONS=4 s.js -c c.json --tag a=1 -i 5",
+            0,
+            "5 iterations, tags [a,1], agent file",
+        ),
+        ("K6_TAGS= K6_USERAGENT=typo s.js -c c.json", 99, of_file),
+        ("s.js -e K6_TAGS=a:1", 0, "1 iterations, tags [a,1], agent -"),
+        (
+            r#"K6_INCLUDE_SYSTEM_ENV_VARS=false OWN={"iterations":3} K6_TAGS=a:1 s.js -e K6_USER_AGENT=flag"#,
+            0,
+            "1 iterations, tags [a,1], agent -",
+        ),
+    ] {
+        assert_eq!(same(files.path(), line, status).await, in_effect, "{line}");
+    }
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn the_default_configuration_applies_unless_another_is_named() {
+    // What `k6 cloud login` writes, shortened.
+    let login = r#"{ "vus": null, "dns": { "ttl": null }, "out": [], "collectors": { "cloud": { "token": "hunter2" } } }"#;
+    for place in [".config/k6/config.json", ".config/loadimpact/k6/config.json"] {
+        let files = folder(&[("s.js", SCRIPT), (place, CONFIG), ("login.json", login)]);
+        same(files.path(), "s.js", 99).await;
+        same(files.path(), "s.js -c login.json", 0).await;
+        assert!(ours(files.path(), "s.js").await.1.contains(&format!("{place}, the default configuration")));
+        assert!(!ours(files.path(), "s.js -c login.json").await.1.contains("WARN"));
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_setting_ends_the_test_and_is_named() {
+    let files = folder(&[
+        ("s.js", SCRIPT),
+        ("empty.json", ""),
+        ("comma.json", "{\n\"vus\": 1,\n}"),
+        ("list.json", "[]"),
+        ("value.json", "{\n\"duration\": \"soon\" }"),
+    ]);
+    for (line, message) in [
+        ("K6_CONFIG=missing.json s.js", "cannot read missing.json"),
+        ("K6_CONFIG= s.js", "K6_CONFIG is empty"),
+        ("s.js -c empty.json", "empty.json:1: "),
+        ("s.js -c comma.json", "comma.json:3: trailing comma"),
+        ("s.js -c list.json", "list.json:1: expected an object"),
+        ("s.js -c value.json", "value.json:2: duration: `soon` is not a duration"),
+        ("K6_TAGS=a=1 s.js", "K6_TAGS: write tags as name:value"),
+        ("K6_TAGS=a:b:c s.js", "K6_TAGS: write tags as name:value"),
+        ("K6_VUS=many s.js", "K6_VUS: expected a whole number"),
+        ("K6_THROW=yes s.js", "K6_THROW: expected true or false"),
+    ] {
+        same(files.path(), line, 104).await;
+        assert!(ours(files.path(), line).await.1.contains(message), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
+    let files = folder(&[("s.js", "export default function () {}")]);
+    let refused = "BLACKLIST_IPS BLOCK_HOSTNAMES CONSOLE_OUTPUT DNS HOSTS HTTP_DEBUG LINGER LOCAL_IPS OUT PAUSED \
+        THRESHOLDS TLSAUTH TLS_CIPHER_SUITES";
+    for name in refused.split(' ') {
+        let (status, text) = ours(files.path(), &format!("K6_{name}=hunter2 s.js")).await;
+        assert_eq!(
+            (status, text.contains(&format!("K6_{name}: this")), text.contains("hunter2")),
+            (Some(104), true, false)
+        );
+    }
+
+    let without_effect =
+        ["K6_CLOUD_TOKEN", "K6_WEB_DASHBOARD", "K6_SUMMARY_MODE", "K6_TLS_VERSION", "K6_VSU"];
+    let line = format!("{}=hunter2 s.js -e K6_NO_THRESHOLDS=hunter2", without_effect.join("=hunter2 "));
+    let (status, text) = ours(files.path(), &line).await;
+    assert_eq!(
+        (status, text.contains("-e K6_NO_THRESHOLDS only"), text.contains("hunter2")),
+        (Some(0), true, false)
+    );
+    assert!(without_effect.iter().all(|name| text.contains(&format!("{name}: this variable has no effect"))));
+
+    let applied =
+        "K6_INSECURE_SKIP_TLS_VERIFY=true K6_BATCH_PER_HOST=2 K6_NO_COLOR=true K6_PAUSED=false s.js";
+    let (status, text) = ours(files.path(), applied).await;
+    assert_eq!((status, text.contains("WARN")), (Some(0), false));
+}
+
+#[tokio::test]
+async fn without_a_summary_the_thresholds_still_count() {
+    let code = "export const options = { thresholds: { iterations: ['count<1'] } };
+        export default function () {}
+        export const handleSummary = () => ({ stdout: '>> summary\\n' });";
+    let files = folder(&[("s.js", code)]);
+    assert_eq!(same(files.path(), "K6_NO_SUMMARY=false s.js", 99).await, "summary");
+    assert_eq!(same(files.path(), "K6_NO_SUMMARY=true s.js --summary-export out.json", 99).await, "");
+    assert!(!files.path().join("out.json").exists());
+}

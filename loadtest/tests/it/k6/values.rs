@@ -1,0 +1,77 @@
+//! Values that leave the engine: the result of `setup`, options, forms, the console and hashes.
+
+use std::path::Path;
+
+use super::beside::{folder, ours, same};
+use super::echo_server;
+
+async fn same_script(line: &str) -> String {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
+    same(&scripts, &format!("BASE_URL={} {line}", echo_server().await), 0).await
+}
+
+#[tokio::test]
+async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_same_form() {
+    let lines = same_script("TZ=UTC setup-data.js").await;
+    for phase in ["iteration", "teardown", "summary"] {
+        assert!(lines.contains(&format!(r#"{phase} set: [1,["a"]]"#)), "{lines}");
+    }
+}
+
+#[tokio::test]
+async fn a_date_from_setup_is_in_local_time() {
+    let files = folder(&[(
+        "s.js",
+        "export const setup = () => new Date(0); export default (date) => console.log('>>', date);",
+    )]);
+    // Without the files of the time zones, both programs use UTC.
+    let date = same(files.path(), "TZ=America/St_Johns s.js", 0).await;
+    let has_zones = Path::new("/usr/share/zoneinfo/America/St_Johns").exists();
+    assert_eq!(date, if has_zones { "1969-12-31T20:30:00-03:30" } else { "1970-01-01T00:00:00Z" });
+}
+
+#[tokio::test]
+async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
+    for (value, found) in [
+        ("{ seats: [1, NaN] }", "NaN at `seats.1`"),
+        ("1 / 0", "Infinity"),
+        ("{ toJSON: () => 1 }", "a function at `toJSON`"),
+        ("(globalThis.list = []).push(list) && list", "an object that contains itself at `0`"),
+        ("new Date(1e15)", "a date outside of"),
+    ] {
+        let code = format!(
+            "export const setup = () => ({value});
+             export default () => console.log('>> iteration');
+             export const teardown = () => console.log('>> teardown');"
+        );
+        let files = folder(&[("s.js", &code)]);
+        assert_eq!(same(files.path(), "s.js", 255).await, "");
+        let message = format!("s.js:1: the result of setup() must be plain data: found {found}");
+        assert!(ours(files.path(), "s.js").await.1.contains(&message), "{value}");
+    }
+}
+
+#[tokio::test]
+async fn options_are_converted_like_the_result_of_setup() {
+    for (options, status) in [
+        ("{ iterations: 2n, vus: undefined, thresholds: { iterations: new Set(['count<2']) } }", 99),
+        ("{ iterations: () => 2 }", 255),
+        ("null", 0),
+    ] {
+        let code = format!("export const options = {options}; export default function () {{}}");
+        same(folder(&[("s.js", &code)]).path(), "s.js", status).await;
+    }
+}
+
+#[tokio::test]
+async fn forms_shared_arrays_and_the_console_convert_values_in_the_same_way() {
+    let lines = same_script("TZ=UTC conversions.js").await;
+    assert!(lines.contains(r#"set: "seat=1&seat=2""#), "{lines}");
+}
+
+#[tokio::test]
+async fn hashes_and_hmacs_are_the_same() {
+    let lines = same_script("hashes.js").await;
+    // The example of RFC 1320.
+    assert!(lines.contains(r#"md4: ["a448017aaf21d8525fc10ae87aa6729d""#), "{lines}");
+}
