@@ -55,12 +55,16 @@ impl Linking {
         self.with(module, |known| known.names.clone())
     }
 
+    pub(crate) fn needs_all_names(&self, module: &str) -> bool {
+        self.with(module, |known| known.needs_all_names)
+    }
+
     /// Records that `base` imports `module`.
     pub(crate) fn add_import(&self, base: &str, module: &str, has_star: impl FnOnce() -> bool) {
         if self.with(base, |known| known.imports.insert(module.to_owned())) && has_star() {
             self.with(module, |known| {
-                // The file may have run already.
-                if !known.needs_all_names && known.format == Some(Format::CommonJs) {
+                // The engine may have the module already, with fewer names.
+                if !known.needs_all_names && known.format.is_some_and(|format| format != Format::EsModule) {
                     self.version.fetch_add(1, SeqCst);
                 }
                 known.needs_all_names = true;

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::call::{Call, given};
 
-/// Returns what `require` remembers in this engine. A script that needs none of it does not get it.
+/// Returns what `require` remembers in this engine: the `modules` by path, and the `outerFrames` on the stack of the
+/// current call. It is created at the first use.
 pub(super) fn state<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     if let Some(state) = call.ctx.userdata::<Object<'js>>() {
         return Ok(state.clone());

@@ -13,6 +13,9 @@ use crate::linking::Format;
 use crate::sources;
 use crate::vu::Vu;
 
+/// Ends the name of the module through which `require` imports an ES module.
+const IMPORTER: &str = " (require)";
+
 /// Answers the engine's requests for modules.
 pub(crate) struct Imports(pub(crate) Rc<Vu>);
 
@@ -27,7 +30,9 @@ impl Resolver for Imports {
         let (call, sources) = (Call::new(&self.0, ctx), &self.0.test.sources);
         let module = find(&call, base, name)
             .map_err(|why| call.error(format!("{}: {why}", sources.locate(&[name]))))?;
-        sources.linking.add_import(base, &module, || sources.imports_with_star(base, name));
+        sources
+            .linking
+            .add_import(base, &module, || base.ends_with(IMPORTER) || sources.imports_with_star(base, name));
         Ok(module)
     }
 }
@@ -60,7 +65,10 @@ pub(crate) fn run_main<'js>(call: &Call<'js>) -> Result<(Object<'js>, Option<Pro
 
 /// Returns the file whose init code runs: the outermost one since the last `require`.
 pub(super) fn running_file(call: &Call) -> Result<String> {
-    let outer_frames = commonjs::state(call)?.get::<_, Option<usize>>("outerFrames")?.unwrap_or(0);
+    let outer_frames = match call.ctx.userdata::<Object>() {
+        Some(state) => state.get::<_, Option<usize>>("outerFrames")?.unwrap_or(0),
+        None => 0,
+    };
     let file = call.files_on_stack()?.into_iter().rev().nth(outer_frames);
     Ok(file.unwrap_or_else(|| call.vu.test.sources.main.clone()))
 }
@@ -111,7 +119,7 @@ fn import_now<'js>(
     running: &[String],
 ) -> Result<Object<'js>> {
     let source = format!("export * as all from {};", json!(name));
-    let importer = Module::declare(call.ctx.clone(), format!("{base} (require)"), source)?;
+    let importer = Module::declare(call.ctx.clone(), format!("{base}{IMPORTER}"), source)?;
     // The engine cannot link a module while that module runs.
     let needed = call.vu.test.sources.linking.with_imports(module);
     if let Some(file) = running.iter().find(|file| needed.contains(*file)) {

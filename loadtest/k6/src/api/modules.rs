@@ -11,10 +11,6 @@ use crate::failure::Exit;
 use crate::sources::quote;
 use crate::summary::text;
 
-/// The functions that only the real library `k6-utils` has.
-const ONLY_IN_UTILS: &str = "check,getCurrentStageIndex,normalDistributionStages,parseDuration,\
-    tagWithCurrentStageIndex,tagWithCurrentStageProfile";
-
 enum BuiltIn {
     /// Builds the object with the exports.
     Native(for<'js> fn(&Call<'js>) -> Result<Object<'js>>),
@@ -53,12 +49,12 @@ pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> 
             BuiltIn::Native(build) => (build(call)?, "export default import.meta.api;".to_owned()),
             BuiltIn::Source(source) => (Object::new(call.ctx.clone())?, source.to_owned()),
         };
-    let only_in_library = match library(name) {
-        Some("k6-utils") => ONLY_IN_UTILS,
-        Some(_) => "humanizeValue",
-        None => "",
-    };
-    for function in only_in_library.split_terminator(',') {
+    let linking = &call.vu.test.sources.linking;
+    let mut missing = linking.names(name);
+    // A script that names only what we have does not pay for the other functions.
+    let may_use_more = !missing.is_empty() || linking.needs_all_names(name);
+    for function in only_in_library(name).filter(|_| may_use_more) {
+        missing.remove(function);
         let url = name.to_owned();
         let refuse = call.function(move |call| {
             let why =
@@ -68,9 +64,10 @@ pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> 
         api.set(function, refuse?)?;
     }
     let names = api.keys().collect::<Result<Vec<String>>>()?.join(",");
-    let _ = write!(source, "export const {{ {names} }} = import.meta.api;");
-
-    for (at, missing) in call.vu.test.sources.linking.names(name).iter().enumerate() {
+    if !names.is_empty() {
+        let _ = write!(source, "export const {{ {names} }} = import.meta.api;");
+    }
+    for (at, missing) in missing.iter().enumerate() {
         let _ = match missing.as_str() {
             "default" => write!(source, "export * as default from {};", json!(name)),
             _ => write!(
@@ -82,13 +79,30 @@ pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> 
         };
     }
     let module = Module::declare(call.ctx.clone(), name, source)?;
-    module.meta()?.set("api", api)?;
+    if !names.is_empty() {
+        module.meta()?.set("api", api)?;
+    }
     Ok(module)
+}
+
+/// Returns the functions of a real library that our replacement lacks.
+fn only_in_library(url: &str) -> impl Iterator<Item = &'static str> {
+    let names = match library(url) {
+        Some("k6-utils") => {
+            "check getCurrentStageIndex normalDistributionStages parseDuration tagWithCurrentStageIndex \
+             tagWithCurrentStageProfile"
+        }
+        Some("k6-summary") => "humanizeValue",
+        _ => "",
+    };
+    names.split_whitespace()
 }
 
 /// Whether k6 has this export, which our module gets only if a script imports it.
 pub(super) fn adds(module: &str, name: &str) -> bool {
-    name == "default" || constant(module, name).is_some()
+    name == "default"
+        || only_in_library(module).any(|function| function == name)
+        || constant(module, name).is_some()
 }
 
 /// Returns the code for the value that k6 gives to an imported name which our module lacks.

@@ -75,7 +75,7 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
         ),
         (
             format!(
-                "import utils from '{utils}'; console.log(utils.randomItem(['a'] ), require('{utils}').randomItem(['b']));"
+                "import utils from '{utils}'; console.log(utils.randomItem(['a']), require('{utils}').randomItem(['b']));"
             ),
             0,
             "a b".to_owned(),
@@ -85,6 +85,12 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
             107,
             advice("k6-utils.js", utils),
         ),
+        (
+            format!("import {{ parseDuration }} from '{utils}'; parseDuration();"),
+            107,
+            advice("k6-utils.js", utils),
+        ),
+        (format!("require('{utils}').parseDuration();"), 107, advice("k6-utils.js", utils)),
         (format!("import Papa from '{parser}';"), 107, advice("papaparse.js", parser)),
         (
             "try { require('k6/ws'); } catch {}".to_owned(),
