@@ -140,7 +140,12 @@ fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
     api::install_globals(vu, ctx)?;
     let (exports, evaluated) = api::run_main(&Call::new(vu, ctx))?;
     event_loop::finish(vu, evaluated.map_or_else(|| Value::new_undefined(ctx.clone()), Into::into))?;
-    // A script that reads its own options sees what the configuration, the variables and the flags have changed.
+    update_options(vu, ctx, &exports)?;
+    Ok(exports)
+}
+
+/// Lets a script that reads its own options see what the configuration, the variables and the flags have changed.
+fn update_options<'js>(vu: &Vu, ctx: &Ctx<'js>, exports: &Object<'js>) -> rquickjs::Result<()> {
     if let (Some(merged), Some(own)) =
         (vu.test.options.get(), exports.get::<_, Value>("options")?.as_object())
     {
@@ -154,7 +159,7 @@ fn init<'js>(vu: &Rc<Vu>, ctx: &Ctx<'js>) -> rquickjs::Result<Object<'js>> {
             }
         }
     }
-    Ok(exports)
+    Ok(())
 }
 
 /// Takes the exception from the engine, and discards the work that the call has left. Stops the test if the script has

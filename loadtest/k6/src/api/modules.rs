@@ -44,6 +44,16 @@ pub(super) fn is_built_in(name: &str) -> bool {
 
 /// Declares a built-in module. Its default export has all named exports as members.
 pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> {
+    let (source, api) = source_of(call, name)?;
+    let module = Module::declare(call.ctx.clone(), name, source)?;
+    if !api.is_empty() {
+        module.meta()?.set("api", api)?;
+    }
+    Ok(module)
+}
+
+/// Returns the code of a built-in module, and the functions that it takes from `import.meta.api`.
+fn source_of<'js>(call: &Call<'js>, name: &str) -> Result<(String, Object<'js>)> {
     let (api, mut source) =
         match find(name).ok_or_else(|| call.error(format!("there is no module {name}")))? {
             BuiltIn::Native(build) => (build(call)?, "export default import.meta.api;".to_owned()),
@@ -78,11 +88,7 @@ pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> 
             ),
         };
     }
-    let module = Module::declare(call.ctx.clone(), name, source)?;
-    if !names.is_empty() {
-        module.meta()?.set("api", api)?;
-    }
-    Ok(module)
+    Ok((source, api))
 }
 
 /// Returns the functions of a real library that our replacement lacks.
