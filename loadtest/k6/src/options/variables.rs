@@ -44,8 +44,14 @@ pub(super) fn read<'a>(
     let mut layer = Vec::new();
     for (name, text) in variables.iter().filter(|(name, _)| name.starts_with("K6_") && !sets_flag(name)) {
         let wrong = |why: &str| Exit::Options.because(format!("{name}: {why}"));
-        let (option, value) = match options.get(name) {
-            Some(option) => (*option, from_text(option, text)),
+        let is_meant = |known: &String| known.replace('_', "").eq_ignore_ascii_case(&name.replace('_', ""));
+        let (option, value) = match options.iter().find(|(known, _)| is_meant(known)) {
+            Some((known, option)) => {
+                if known != name {
+                    warn(format!("{name} applies here, but k6 reads only {known}"));
+                }
+                (*option, from_text(option, text))
+            }
             None if name == "K6_TAGS" => {
                 ("tags", tags(text).ok_or_else(|| wrong("write tags as name:value,name:value"))?)
             }

@@ -46,7 +46,7 @@ async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_b
             0,
             "5 iterations, tags [a,1], agent file",
         ),
-        ("K6_TAGS= K6_USERAGENT=typo s.js -c c.json", 99, of_file),
+        ("K6_TAGS= s.js -c c.json", 99, of_file),
         ("s.js -e K6_TAGS=a:1", 0, "1 iterations, tags [a,1], agent -"),
         (
             r#"K6_INCLUDE_SYSTEM_ENV_VARS=false OWN={"iterations":3} K6_TAGS=a:1 s.js -e K6_USER_AGENT=flag"#,
@@ -120,6 +120,9 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
         (Some(0), true, false)
     );
     assert!(without_effect.iter().all(|name| text.contains(&format!("{name}: this variable has no effect"))));
+
+    let (status, text) = ours(files.path(), "K6_MAXREDIRECTS=many s.js").await;
+    assert_eq!((status, text.contains("but k6 reads only K6_MAX_REDIRECTS")), (Some(104), true));
 
     let applied =
         "K6_INSECURE_SKIP_TLS_VERIFY=true K6_BATCH_PER_HOST=2 K6_NO_COLOR=true K6_PAUSED=false s.js";
