@@ -1,11 +1,14 @@
 //! `loadtest throughput`: purchases per second of a `last-ticket` program, and of a second one for comparison.
 //!
-//! The programs are measured in alternating rounds, so a machine that becomes slower affects both. The clients only use the
+//! The programs are measured in alternating rounds, so a machine that becomes slower affects both. Two shops of the same program
+//! differ by a few percent for as long as they run, so each round of a comparison has new ones. The clients only use the
 //! public API, so older versions can be measured as well.
 
 mod measure;
+mod ratio;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use buyers::stats::median;
 use kit_output::{errln, outln};
@@ -13,6 +16,7 @@ use service_kit::{Machine, profile};
 use ticketing_types::Strategy;
 
 use self::measure::{Figure, Run};
+use self::ratio::Ratio;
 use crate::cli::ThroughputArgs;
 use crate::target::Target;
 use crate::{attack, report};
@@ -21,23 +25,32 @@ use crate::{attack, report};
 const EXIT_UNKNOWN: u8 = 2;
 
 /// A program, and its results so far.
-struct Contender {
+struct Contender<'a> {
     name: &'static str,
+    /// `None` for the shop that the flags name.
+    program: Option<&'a Path>,
     target: Target,
     profile: String,
+    /// Of the shops of earlier rounds.
+    peak_memory_mb: Option<f64>,
     figures: BTreeMap<(Strategy, Figure), Vec<f64>>,
 }
 
 /// Measures, and prints the medians.
 pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
-    let mut contenders = vec![Contender::new("this", Target::open(&args.shop).await?).await];
+    let mut contenders = vec![Contender::start("this", None, args).await?];
     if let Some(program) = &args.against {
-        contenders.push(Contender::new("against", Target::start(&args.shop, program).await?).await);
+        contenders.push(Contender::start("against", Some(program), args).await?);
     }
     for round in 0..args.rounds as usize {
+        let order: Vec<_> = (0..contenders.len()).map(|turn| (round + turn) % contenders.len()).collect();
+        if round > 0 && args.against.is_some() {
+            for &at in &order {
+                attack::until_ctrl_c(contenders[at].replace_shop(args)).await?;
+            }
+        }
         for &strategy in args.strategies.iter().cycle().skip(round).take(args.strategies.len()) {
-            for turn in 0..contenders.len() {
-                let at = (round + turn) % contenders.len();
+            for &at in &order {
                 attack::until_ctrl_c(contenders[at].measure(args, strategy, round)).await?;
             }
         }
@@ -48,9 +61,26 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     Ok(if figures.any(|(_, figure)| *figure == Figure::Unanswered) { EXIT_UNKNOWN } else { 0 })
 }
 
-impl Contender {
-    async fn new(name: &'static str, target: Target) -> Self {
-        Self { name, profile: target.profile().await, target, figures: BTreeMap::new() }
+impl<'a> Contender<'a> {
+    async fn start(
+        name: &'static str,
+        program: Option<&'a Path>,
+        args: &ThroughputArgs,
+    ) -> anyhow::Result<Self> {
+        let target = open(program, args).await?;
+        let profile = target.profile().await;
+        Ok(Self { name, program, target, profile, peak_memory_mb: None, figures: BTreeMap::new() })
+    }
+
+    /// Starts the program again. The shop of `--target` keeps running.
+    async fn replace_shop(&mut self, args: &ThroughputArgs) -> anyhow::Result<()> {
+        self.peak_memory_mb = self.peak_memory_mb();
+        self.target = open(self.program, args).await?;
+        Ok(())
+    }
+
+    fn peak_memory_mb(&self) -> Option<f64> {
+        self.target.peak_memory_mb().into_iter().chain(self.peak_memory_mb).reduce(f64::max)
     }
 
     async fn measure(
@@ -80,8 +110,14 @@ impl Contender {
     /// Returns the median of the rounds. Errors are added up, because a median would hide them.
     fn result(&self, strategy: Strategy, figure: Figure) -> Option<f64> {
         let values = self.figures.get(&(strategy, figure))?.iter().copied();
-        let is_error = matches!(figure, Figure::Unavailable | Figure::Unexpected | Figure::Unanswered);
-        Some(if is_error { values.sum() } else { median(values) })
+        Some(if figure.is_error() { values.sum() } else { median(values) })
+    }
+}
+
+async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<Target> {
+    match program {
+        Some(program) => Target::start(&args.shop, program).await,
+        None => Target::open(&args.shop).await,
     }
 }
 
@@ -96,23 +132,38 @@ fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
         for &(_, figure) in rows.iter().filter(|row| row.0 == strategy) {
             let values: Vec<_> =
                 contenders.iter().map(|contender| contender.result(strategy, figure)).collect();
-            table.add_row(row(strategy.name(), &figure.name(), &values, figure.decimals()));
+            let ratio = match contenders {
+                [this, against] if !figure.is_error() => {
+                    let rounds =
+                        this.figures.get(&(strategy, figure)).zip(against.figures.get(&(strategy, figure)));
+                    rounds.and_then(|(this, against)| Ratio::of(this, against))
+                }
+                _ => ratio_of_totals(&values),
+            };
+            table.add_row(row(strategy.name(), &figure.name(), &values, figure.decimals(), ratio));
         }
     }
-    let memory: Vec<_> = contenders.iter().map(|contender| contender.target.peak_memory_mb()).collect();
-    table.add_row(row("", "peak memory, MB", &memory, 0)).trim_fmt() + "\n"
+    let memory: Vec<_> = contenders.iter().map(Contender::peak_memory_mb).collect();
+    table.add_row(row("", "peak memory, MB", &memory, 0, ratio_of_totals(&memory))).trim_fmt() + "\n"
 }
 
-fn row(strategy: &str, figure: &str, values: &[Option<f64>], decimals: usize) -> Vec<String> {
+fn ratio_of_totals(values: &[Option<f64>]) -> Option<Ratio> {
+    let [Some(this), Some(against)] = *values else { return None };
+    Ratio::of(&[this], &[against])
+}
+
+fn row(
+    strategy: &str,
+    figure: &str,
+    values: &[Option<f64>],
+    decimals: usize,
+    ratio: Option<Ratio>,
+) -> Vec<String> {
     let mut row = vec![strategy.to_owned(), figure.to_owned()];
     row.extend(
         values.iter().map(|value| value.map_or("–".to_owned(), |value| format!("{value:.decimals$}"))),
     );
-    if let [Some(this), Some(against)] = *values
-        && against > 0.0
-    {
-        row.push(format!("{:.2} ×", this / against));
-    }
+    row.extend(ratio.map(|ratio| ratio.to_string()));
     row
 }
 
@@ -129,7 +180,8 @@ fn settings(args: &ThroughputArgs, target: &Target) -> String {
         money.collect::<Vec<_>>().join(", "),
         Machine::describe()
     );
-    report::wrap(&text, 0)
+    let ratio = " A ratio is the geometric mean of the rounds, ± its standard error.";
+    report::wrap(&(text + if args.against.is_some() { ratio } else { "" }), 0)
 }
 
 fn profiles(contenders: &[Contender]) -> String {

@@ -50,6 +50,10 @@ impl Figure {
         }
     }
 
+    pub(super) fn is_error(self) -> bool {
+        matches!(self, Self::Unavailable | Self::Unexpected | Self::Unanswered)
+    }
+
     pub(super) fn decimals(self) -> usize {
         match self {
             Self::GrantsPerSale(_) => 2,

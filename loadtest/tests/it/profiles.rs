@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use tokio::process::Command;
+
 use crate::toy::ToyShop;
 use crate::{command, loadtest, report, run};
 
@@ -33,4 +35,20 @@ async fn throughput_names_the_profile_of_each_side() {
     let mut command = command(&format!("{words} {}", toy.base()), out.path());
     let (_, text) = run(command.arg("--against").arg(testkit::binary("last-ticket"))).await;
     assert!(names(&text, &format!("this unknown, against {}", own())));
+}
+
+#[tokio::test]
+async fn each_round_of_a_comparison_has_a_new_shop_and_the_ratio_has_its_error() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let (shop, starts) = (testkit::binary("last-ticket"), out.path().join("starts"));
+    // A shell writes the file: one that this process has open for writing cannot be started.
+    let write = format!(
+        "printf '%s\\n' '#!/bin/sh' 'echo >>starts' 'exec {shop:?} \"$@\"' >counted; chmod +x counted"
+    );
+    assert_eq!(run(Command::new("sh").args(["-c", &write]).current_dir(out.path())).await.0, Some(0));
+    let words =
+        "throughput --rounds 2 --seconds 100ms --strategies atomic --measure latency --against ./counted";
+    let (_, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
+    assert_eq!(std::fs::read_to_string(starts).unwrap(), "\n\n");
+    assert!(text.lines().any(|line| line.starts_with("atomic") && line.contains(" × ± ")));
 }
