@@ -15,12 +15,12 @@ use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
 use goose::goose::GooseResponse;
 use goose::prelude::*;
-use reqwest::{Method, RequestBuilder};
+use reqwest::{Client, Method, Request, RequestBuilder};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc;
 
 use crate::failure::{Exit, Failure};
-use crate::http::{Caller, Expected, Job, NoResponse, Queue, Reply, Users, is_expected};
+use crate::http::{Caller, Departure, Expected, Job, NoResponse, Queue, Reading, Reply, Users, is_expected};
 use crate::test::{self, Test, Worker};
 
 /// The methods that `GooseUser::request` accepts.
@@ -141,22 +141,36 @@ async fn send_alone(user: &mut GooseUser, job: Job) -> TransactionResult {
 }
 
 async fn send_concurrently(job: Job) -> Option<(Method, String, Sent)> {
-    let Job { mut request, client, reading, departure, .. } = job;
+    let Job { request, client, reading, departure, .. } = job;
     let method = request.method().clone();
     let reply = pin!(async {
-        let (connecting, in_flight) = match departure {
-            Some(departure) => Some(Box::pin(departure.prepare(&client, &mut request)).await).unzip(),
-            None => (None, None),
+        let Some(departure) = departure else {
+            return Reply::receive(async { Ok(client.execute(request).await?) }, reading).await;
         };
-        let send = pin!(async {
-            let _open_until_the_headers = in_flight;
-            Ok(client.execute(request).await?)
-        });
-        let reply = Reply::receive(send, reading).await;
-        Reply { connecting: reply.connecting + connecting.unwrap_or_default(), ..reply }
+        // Boxed, so that other requests do not need its memory.
+        Box::pin(send_in_group(departure, &client, request, reading)).await
     });
     let sent = answer(job.caller, job.not_before, reply, job.expected).await?;
     Some((method, job.name?, sent))
+}
+
+/// The times of the reply leave out the waits for the rest of the group.
+async fn send_in_group(
+    departure: Departure,
+    client: &Client,
+    mut request: Request,
+    reading: Reading,
+) -> Reply {
+    let (connecting, open) = departure.prepare(client, &mut request).await;
+    let mut since_last_byte = None;
+    let send = async {
+        let response = client.execute(request).await;
+        since_last_byte = open.end();
+        Ok(response?)
+    };
+    let reply = Reply::receive(send, reading).await;
+    let waiting = since_last_byte.unwrap_or(reply.waiting);
+    Reply { connecting: reply.connecting + connecting, waiting, ..reply }
 }
 
 /// What goose's report needs of a reply.

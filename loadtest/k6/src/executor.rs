@@ -65,7 +65,7 @@ impl Runner<'_, '_> {
             test.sleep_until(load.start + window.start)?;
             while let Some(number) = self.claim(index, load.start + window.end) {
                 if has_arrivals {
-                    test.meetings.expect(index, id, window.start);
+                    test.report(Some(index), id, Event::Arrival);
                 }
                 test.counts.active_vus.fetch_add(1, Relaxed);
                 let result = self.iterate(index, number, load.start + assignment.deadline);

@@ -25,5 +25,7 @@ pub(crate) const THREAD_STACK_BYTES: usize = JS_STACK_BYTES + MIB;
 pub(crate) const PENDING_EVENTS: usize = 10_000;
 /// The time for which a group of requests waits for a connection to open. Linux repeats a lost attempt after 1 and 3 seconds.
 pub(crate) const MEETING_CONNECT: Duration = Duration::from_secs(5);
+/// The time for which it then waits for a request to begin. One whose connection did not open may take longer.
+pub(crate) const MEETING_BEGIN: Duration = Duration::from_millis(250);
 /// Request names in the report of goose, which keeps histograms for each, and meeting points in the summary.
 pub(crate) const REPORT_NAMES: usize = 100;

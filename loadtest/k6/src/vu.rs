@@ -176,7 +176,7 @@ impl Vu {
         let held = self.outbox.held.take();
         if !held.is_empty() {
             let scenario = self.iteration.get().map(|iteration| iteration.scenario);
-            self.test.report(scenario, self.id, Event::Arrived(held));
+            self.test.report(scenario, self.id, Event::Waits(held));
         }
     }
 

@@ -1,106 +1,116 @@
-//! [`Departure`]: sends a group of requests at the same moment, and collects the [`Evidence`] that it has done so.
+//! [`Departure`]: sends a group of requests at the same moment. `meeting` decides which requests form a group.
 //!
-//! Each request first opens its connection, and then waits for the others. `meeting` decides which requests form a group.
+//! 1. Each request opens its connection, and waits for the others.
+//! 2. Each writes all but the last byte of its body. The server reads the headers, which is slow if it has just started.
+//! 3. All last bytes are written, and the requests without a body. That is little work for both sides, so it is quick.
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use reqwest::{Client, Request, Url, Version};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tracing::Dispatch;
 use tracing::instrument::WithSubscriber as _;
 
+use super::evidence::{Evidence, GroupRecord, RequestRecord};
 use super::reply::watching_connection;
 use crate::limits;
 
-/// A connection is open for the client before the server has accepted it, and has started a thread for it.
-const ACCEPT_TIME: Duration = Duration::from_millis(20);
-
-/// What the groups of one meeting point have done.
-#[derive(Default)]
-pub(crate) struct Evidence {
-    pub(crate) groups: u64,
-    /// The groups that left without a VU, because their wait had reached its limit.
-    pub(crate) incomplete_groups: u64,
-    pub(crate) requests: u64,
-    /// The requests that were written to a connection.
-    pub(crate) sent: u64,
-    /// The longest time between the first and the last request of a group.
-    pub(crate) spread: Duration,
-    /// The most requests that were sent and had no response yet.
-    pub(crate) most_open: u64,
-    open: u64,
-}
+/// The time that a server gets to accept the connections, and again to read the headers. The client cannot see either.
+const SERVER_TIME: Duration = Duration::from_millis(20);
 
 /// The part of one request in a group.
 pub(crate) struct Departure {
-    /// The group leaves when all of its receivers are dropped, also those of cancelled requests.
-    preparing: watch::Receiver<()>,
+    /// A step ends when all of its receivers are dropped, also those of cancelled requests.
+    connecting: watch::Receiver<()>,
+    beginning: watch::Receiver<()>,
+    /// Its sender is dropped at step 3.
+    last_step: oneshot::Receiver<()>,
     group: Arc<Group>,
 }
 
 struct Group {
-    all_prepared: watch::Sender<()>,
-    first_sent: OnceLock<Instant>,
-    evidence: Arc<Mutex<Evidence>>,
+    all_connected: watch::Sender<()>,
+    all_begun: watch::Sender<()>,
+    /// The first request that is connected takes them, and starts the task that drops them.
+    last_steps: Mutex<Vec<oneshot::Sender<()>>>,
+    record: Arc<GroupRecord>,
 }
 
-/// A request of a group. It counts as open from [`Flight::begin`] until [`Flight::end`].
-struct Flight {
-    group: Arc<Group>,
-    stage: Mutex<Stage>,
+/// A request that counts as open until this is dropped.
+pub(crate) struct OpenRequest(Arc<RequestRecord>);
+
+/// A body that holds its last byte back.
+struct HeldBody {
+    rest: Bytes,
+    beginning: Option<watch::Receiver<()>>,
+    last_step: Option<oneshot::Receiver<()>>,
+    record: Arc<RequestRecord>,
 }
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    Prepared,
-    Open,
-    Ended,
-}
-
-/// Ends a flight when it is dropped.
-pub(crate) struct InFlight(Arc<Flight>);
-
-/// A body that notes when its request is written.
-struct WatchedBody(Bytes, Arc<Flight>);
 
 impl Departure {
-    /// Returns the departures of a new group.
+    /// Returns the departures of a new group, in the order in which they leave.
     pub(crate) fn group(size: usize, is_complete: bool, evidence: Arc<Mutex<Evidence>>) -> Vec<Self> {
-        {
-            let mut evidence = evidence.lock();
-            evidence.groups += 1;
-            evidence.incomplete_groups += u64::from(!is_complete);
-            evidence.requests += size as u64;
-        }
-        let (all_prepared, preparing) = watch::channel(());
-        let group = Arc::new(Group { all_prepared, first_sent: OnceLock::new(), evidence });
-        (0..size).map(|_| Self { preparing: preparing.clone(), group: Arc::clone(&group) }).collect()
+        let [all_connected, all_begun] = [(); 2].map(watch::Sender::new);
+        let (last_steps, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
+        let record = GroupRecord::new(evidence, is_complete);
+        let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), record });
+        let departure = |last_step| Self {
+            connecting: group.all_connected.subscribe(),
+            beginning: group.all_begun.subscribe(),
+            last_step,
+            group: Arc::clone(&group),
+        };
+        receivers.into_iter().map(departure).collect()
     }
 
-    /// Opens the connection of a request, and waits for the rest of the group. Returns the time to connect.
-    pub(crate) async fn prepare(self, client: &Client, request: &mut Request) -> (Duration, InFlight) {
-        let flight = Arc::new(Flight { group: Arc::clone(&self.group), stage: Mutex::new(Stage::Prepared) });
-        let body = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
-        let body = WatchedBody(body.unwrap_or_default(), Arc::clone(&flight));
-        *request.body_mut() = Some(reqwest::Body::wrap(body));
-
+    /// Opens the connection of a request, and waits until the client may send it. Returns the time to connect.
+    pub(crate) async fn prepare(self, client: &Client, request: &mut Request) -> (Duration, OpenRequest) {
+        let Self { connecting, beginning, last_step, group } = self;
         let began = Instant::now();
         let limit =
             request.timeout().map_or(limits::MEETING_CONNECT, |&own| own.min(limits::MEETING_CONNECT));
         let ((), connected) = watching_connection(open(client, request.url(), limit)).await;
         if connected.is_some() {
-            tokio::time::sleep(ACCEPT_TIME).await;
+            tokio::time::sleep(SERVER_TIME).await;
         }
-        drop(self.preparing);
-        self.group.all_prepared.closed().await;
-        (connected.map_or(Duration::ZERO, |time| time - began), InFlight(flight))
+        drop(connecting);
+        group.all_connected.closed().await;
+        group.start_last_step();
+
+        let rest = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
+        let (rest, record) = (rest.unwrap_or_default(), group.record.request());
+        let (beginning, last_step) = if rest.is_empty() {
+            drop(beginning);
+            let _ = last_step.await;
+            (None, None)
+        } else {
+            *request.timeout_mut() = request.timeout().map(|&own| own + SERVER_TIME);
+            (Some(beginning), Some(last_step))
+        };
+        let body = HeldBody { rest, beginning, last_step, record: Arc::clone(&record) };
+        *request.body_mut() = Some(reqwest::Body::wrap(body));
+        (connected.map_or(Duration::ZERO, |time| time - began), OpenRequest(record))
+    }
+}
+
+impl Group {
+    fn start_last_step(&self) {
+        let (last_steps, all_begun) = (std::mem::take(&mut *self.last_steps.lock()), self.all_begun.clone());
+        if !last_steps.is_empty() {
+            tokio::spawn(async move {
+                let _ = tokio::time::timeout(limits::MEETING_BEGIN, all_begun.closed()).await;
+                tokio::time::sleep(SERVER_TIME).await;
+                drop(last_steps);
+            });
+        }
     }
 }
 
@@ -114,52 +124,50 @@ async fn open(client: &Client, url: &Url, limit: Duration) {
     let _ = refused.with_subscriber(Dispatch::none()).await;
 }
 
-impl Flight {
-    fn begin(&self) {
-        let mut stage = self.stage.lock();
-        if *stage == Stage::Prepared {
-            *stage = Stage::Open;
-            let spread = self.group.first_sent.get_or_init(Instant::now).elapsed();
-            let mut evidence = self.group.evidence.lock();
-            (evidence.sent, evidence.open) = (evidence.sent + 1, evidence.open + 1);
-            evidence.most_open = evidence.most_open.max(evidence.open);
-            evidence.spread = evidence.spread.max(spread);
-        }
-    }
-
-    fn end(&self) {
-        if std::mem::replace(&mut *self.stage.lock(), Stage::Ended) == Stage::Open {
-            self.group.evidence.lock().open -= 1;
-        }
+impl OpenRequest {
+    /// Returns the time since its last byte was written, if it was.
+    pub(crate) fn end(self) -> Option<Duration> {
+        self.0.end()
     }
 }
 
-impl Drop for InFlight {
+impl Drop for OpenRequest {
     fn drop(&mut self) {
         self.0.end();
     }
 }
 
-impl Body for WatchedBody {
+impl Body for HeldBody {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
-        _: &mut Context,
+        cx: &mut Context,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let bytes = std::mem::take(&mut self.0);
-        Poll::Ready((!bytes.is_empty()).then(|| Ok(Frame::data(bytes))))
+        let mut size = self.rest.len().saturating_sub(1);
+        if size == 0 {
+            self.beginning = None;
+            if let Some(last_step) = &mut self.last_step {
+                let _ = ready!(last_step.poll_unpin(cx));
+            }
+            (self.last_step, size) = (None, self.rest.len());
+            self.record.complete();
+        }
+        Poll::Ready((size > 0).then(|| Ok(Frame::data(self.rest.split_to(size)))))
     }
 
     /// hyper asks this first when it writes the headers, also for an empty body.
     fn is_end_stream(&self) -> bool {
-        self.1.begin();
-        self.0.is_empty()
+        self.record.begin();
+        if self.rest.is_empty() {
+            self.record.complete();
+        }
+        self.rest.is_empty()
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.0.len() as u64)
+        SizeHint::with_exact(self.rest.len() as u64)
     }
 }
 
@@ -172,17 +180,19 @@ mod tests {
     use crate::http::Connections;
 
     #[tokio::test]
-    async fn a_request_waits_for_its_group_on_an_open_connection_and_is_the_first_thing_written_to_it() {
+    async fn a_request_waits_for_its_group_on_an_open_connection_and_again_before_its_last_byte() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url =
             format!("http://{}/buy", listener.local_addr().expect("an address")).parse().expect("a URL");
         let client = Connections::default().take(&url, false).expect("a client").client;
         let evidence = Arc::<Mutex<Evidence>>::default();
         let mut group = Departure::group(2, true, Arc::clone(&evidence));
-        let departure = group.remove(0);
+        let (departure, other) = (group.remove(0), group.remove(0));
+        // The test takes the place of the group's task.
+        let last_steps = std::mem::take(&mut *other.group.last_steps.lock());
         let send = tokio::spawn(async move {
-            let mut request = Request::new(reqwest::Method::POST, url);
-            let _in_flight = departure.prepare(&client, &mut request).await;
+            let mut request = client.post(url).body("seat!").build()?;
+            let _open = departure.prepare(&client, &mut request).await;
             client.execute(request).await
         });
 
@@ -190,10 +200,14 @@ mod tests {
         let (mut stream, _) =
             accepted.expect("a connection while the group is incomplete").expect("accepted");
         assert_eq!(evidence.lock().sent, 0);
-        drop(group);
-        let mut first = [0; 9];
-        stream.read_exact(&mut first).await.expect("a request on the same connection");
-        assert_eq!((&first, evidence.lock().sent), (b"POST /buy", 1));
+        drop(other);
+        let mut read = Vec::new();
+        while !read.windows(4).any(|bytes| bytes == b"seat") {
+            assert_ne!(stream.read_buf(&mut read).await.expect("a request on the same connection"), 0);
+        }
+        assert!(read.starts_with(b"POST /buy") && read.ends_with(b"\r\n\r\nseat"), "{read:?}");
+        drop(last_steps);
+        assert_eq!(stream.read_u8().await.expect("the last byte"), b'!');
         send.abort();
     }
 }

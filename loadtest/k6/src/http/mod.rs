@@ -6,12 +6,14 @@
 mod connections;
 mod departure;
 mod encoding;
+mod evidence;
 mod reply;
 mod request;
 mod users;
 
 pub(crate) use self::connections::{Connection, Connections};
-pub(crate) use self::departure::{Departure, Evidence};
+pub(crate) use self::departure::Departure;
+pub(crate) use self::evidence::Evidence;
 pub(crate) use self::reply::{NoResponse, Reading, Reply};
 pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
 pub use self::request::{Hook, Request};

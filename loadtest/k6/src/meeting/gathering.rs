@@ -26,7 +26,7 @@ pub(super) struct Group<T> {
     pub(super) requests: Vec<(usize, T)>,
     since: Duration,
     waiting: HashSet<usize>,
-    /// The VUs that have run a whole iteration without joining: they fail before, or have other work.
+    /// The VUs that have run a whole iteration without joining: they fail before, or have other work. Also later arrivals.
     absent: HashSet<usize>,
 }
 
@@ -40,6 +40,12 @@ impl<T> Gathering<T> {
     /// Notes that a VU runs from `start` on. The plan says so, because its thread may wake later than the others.
     pub(super) fn expect(&mut self, vu: usize, start: Duration) {
         self.vus.entry(vu).or_default().starts.push_back(start);
+    }
+
+    /// Notes that a VU runs from now on. The groups that already wait do not wait for it: new arrivals would never end.
+    pub(super) fn expect_in_new_groups(&mut self, vu: usize) {
+        self.expect(vu, Duration::ZERO);
+        self.groups.iter_mut().for_each(|group| _ = group.absent.insert(vu));
     }
 
     /// Notes that a VU has ended its iterations, until its next start.
@@ -165,6 +171,17 @@ mod tests {
         assert_eq!(leaving(&mut gathering, 2), None);
         gathering.dismiss(2);
         assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 3]));
+    }
+
+    #[test]
+    fn a_group_waits_only_for_the_arrivals_before_it() {
+        let mut gathering = Gathering::default();
+        (1..=2).for_each(|vu| gathering.expect_in_new_groups(vu));
+        gathering.arrive(1, "buy".to_owned(), (), s(1));
+        gathering.expect_in_new_groups(3);
+        assert_eq!(leaving(&mut gathering, 2), None);
+        gathering.arrive(2, "buy".to_owned(), (), s(2));
+        assert_eq!(leaving(&mut gathering, 2), Some(vec![1, 2]));
     }
 
     #[test]

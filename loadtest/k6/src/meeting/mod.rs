@@ -30,8 +30,10 @@ type SharedEvidence = Arc<Mutex<Evidence>>;
 
 /// What a VU reports. Times count from the start of the scenarios.
 pub(crate) enum Event {
+    /// The VU begins an iteration of an arrival rate.
+    Arrival,
     /// The VU waits with these requests, each with the value of its tag.
-    Arrived(Vec<(String, Job)>),
+    Waits(Vec<(String, Job)>),
     IterationEnded {
         began: Duration,
     },
@@ -50,8 +52,12 @@ impl Meetings {
         let mut gatherings = self.gatherings.lock();
         let gathering = gatherings.entry(scenario).or_default();
         match event {
-            Event::Arrived(jobs) => {
-                jobs.into_iter().for_each(|(name, job)| gathering.arrive(vu, name, job, now))
+            Event::Arrival => gathering.expect_in_new_groups(vu),
+            Event::Waits(jobs) => {
+                for (name, job) in jobs {
+                    self.evidence_of(scenario, &name).lock().requests += 1;
+                    gathering.arrive(vu, name, job, now);
+                }
             }
             Event::IterationEnded { began } => gathering.end_iteration(vu, began),
             Event::Left => gathering.dismiss(vu),
@@ -70,22 +76,39 @@ impl Meetings {
         }
     }
 
-    /// Describes each meeting point, in the order of their first groups.
+    /// Describes each meeting point, in the order of their first requests.
     pub(crate) fn describe<T>(&self, describe: impl Fn(Scenario, &str, &Evidence) -> T) -> Vec<T> {
         let all = self.evidence.lock();
         all.iter().map(|((scenario, name), evidence)| describe(*scenario, name, &evidence.lock())).collect()
     }
 
     fn send(&self, users: &Users, scenario: Scenario, group: Group<Job>, is_complete: bool) {
-        let mut all = self.evidence.lock();
-        let mut point = (scenario, group.name);
-        if all.len() >= limits::REPORT_NAMES && !all.contains_key(&point) {
-            point.1 = "(other)".to_owned();
-        }
-        let evidence = Arc::clone(all.entry(point).or_default());
+        let evidence = self.evidence_of(scenario, &group.name);
         let departures = Departure::group(group.requests.len(), is_complete, evidence);
-        for ((vu, job), departure) in group.requests.into_iter().zip(departures) {
+        for ((vu, job), departure) in servers_in_turn(group.requests).zip(departures) {
             users.send(vu, Job { departure: Some(departure), ..job });
         }
     }
+
+    fn evidence_of(&self, scenario: Scenario, name: &str) -> SharedEvidence {
+        let mut all = self.evidence.lock();
+        let mut point = (scenario, name.to_owned());
+        if all.len() >= limits::REPORT_NAMES && !all.contains_key(&point) {
+            point.1 = "(other)".to_owned();
+        }
+        Arc::clone(all.entry(point).or_default())
+    }
+}
+
+/// Orders a group so that its servers take turns. If each instance of a shop has its own mutex, only their first requests race.
+fn servers_in_turn(requests: Vec<(usize, Job)>) -> impl Iterator<Item = (usize, Job)> {
+    let mut counts = HashMap::<String, usize>::new();
+    let with_turn = |request: (usize, Job)| {
+        let count = counts.entry(request.1.request.url().authority().to_owned()).or_default();
+        *count += 1;
+        (*count, request)
+    };
+    let mut all: Vec<_> = requests.into_iter().map(with_turn).collect();
+    all.sort_by_key(|(turn, _)| *turn);
+    all.into_iter().map(|(_, request)| request)
 }

@@ -12,6 +12,7 @@ pub(super) fn data(test: &Test) -> Vec<Value> {
             "scenario": scenario.map(|index| &test.options().scenarios[index].name),
             "groups": evidence.groups,
             "incomplete_groups": evidence.incomplete_groups,
+            "overlapping_groups": evidence.overlapping_groups,
             "requests": evidence.requests,
             "sent": evidence.sent,
             "within_ms": ms(evidence.spread),
@@ -58,8 +59,12 @@ fn evidence(point: &Value) -> String {
         1 => format!(" within {ms:.2} ms"),
         _ => format!(" in {groups} groups, each within {ms:.2} ms"),
     };
+    let share = match count(point, "overlapping_groups") {
+        some if some < groups => format!(", but only {some} of the groups overlapped"),
+        _ => String::new(),
+    };
     if has_overlap(point) {
-        format!("✓ {number} {noun} left{time}; {open} were open at once")
+        format!("✓ {number} {noun} left{time}; {open} were open at once{share}")
     } else {
         format!("! {number} {noun} left{time}; none overlapped, so {PROVES_NOTHING}")
     }

@@ -23,9 +23,13 @@ enum Kind {
     Optimistic,
     /// Correct, but the first answer to each purchase is a 503.
     LosesAnswers,
+    /// Correct, but it turns the first request of each purchase away with 429.
+    LimitsRate,
     RaceForSeats,
     RaceForKeys,
     IgnoresKeys,
+    /// It ignores keys, and has one seat more than it should: the number of purchases with a ticket can be right.
+    BothDefects,
     SellsNothing,
 }
 
@@ -70,6 +74,7 @@ impl Shop {
             Kind::RaceForSeats => (find(), had_seat),
             Kind::RaceForKeys => (found_before, has_seat()),
             Kind::IgnoresKeys => (None, has_seat()),
+            Kind::BothDefects => (None, self.tickets.lock().unwrap().len() <= self.seats),
             Kind::SellsNothing => (None, false),
             _ => (find(), has_seat()),
         };
@@ -86,10 +91,13 @@ async fn answer(State(shop): State<Arc<Shop>>, headers: HeaderMap, body: String)
         requests.push((headers, body));
         (is_first, requests.len())
     };
+    if shop.kind == Kind::LimitsRate && is_first {
+        return (StatusCode::TOO_MANY_REQUESTS, String::new());
+    }
     // No two answers are the same.
     let (status, body) = match (shop.buy(key.to_str().unwrap()).await, shop.answers) {
         _ if shop.kind == Kind::LosesAnswers && is_first => (503, json!({})),
-        (Some(id), Answers::WithId) => (201, json!({ "id": id, "request": number })),
+        (Some(id), Answers::WithId) => (201, json!({ "order": { "ticketId": id }, "request_id": number })),
         (Some(_), _) => (200, json!({ "result": "booked", "request": number })),
         (None, Answers::AlwaysOk) => (200, json!({ "result": "full" })),
         (None, _) => (409, json!({ "id": number })),
@@ -111,6 +119,7 @@ async fn each_defect_fails_and_each_correct_shop_passes() {
             [RaceForKeys, IgnoresKeys].map(|kind| (kind, answers, seats, if seats > 1 { 99 } else { 0 })),
         );
     }
+    cases.extend([(LimitsRate, Answers::WithId, 3, 0), (BothDefects, Answers::WithId, 3, 99)]);
     let check = async |(kind, answers, seats, status)| {
         let (url, shop) = Shop::start(kind, answers, seats).await;
         let text = if answers == Answers::AlwaysOk { "booked" } else { "" };

@@ -18,7 +18,11 @@ async fn server(group: usize) -> (String, Log) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (url, log) = (format!("http://{}", listener.local_addr().unwrap()), Log::default());
     let barrier = Arc::new(Barrier::new(group));
-    let answer = async move |State(log): State<Log>, method: Method, uri: Uri, Path(path): Path<String>| {
+    let answer = async move |State(log): State<Log>,
+                             method: Method,
+                             uri: Uri,
+                             Path(path): Path<String>,
+                             _body: String| {
         log.lock().unwrap().push(format!("{method} {uri}"));
         if path == "meet" {
             barrier.wait().await;
@@ -41,7 +45,7 @@ async fn run(scenario: &str, code: &str, group: usize) -> Run {
     let (url, log) = server(group).await;
     let folder = script(&format!(
         "export const options = {{ scenarios: {{ rush: {{ executor: 'per-vu-iterations', maxDuration: '60s', {scenario} }} }} }};
-         const request = (path, together) => ['POST', (path.includes(':') ? '' : '{url}/') + path, 'one', {{ tags: {{ together }} }}];
+         const request = (path, together) => ['POST', (path.includes(':') ? '' : '{url}/') + path, __VU === 2 ? null : 'one', {{ tags: {{ together }} }}];
          const send = (path, together = '') => http.request(...request(path, together));
          {code}"
     ));
@@ -165,6 +169,13 @@ async fn a_run_without_overlap_says_that_it_proves_nothing() {
         assert_eq!(run.evidence("buy"), evidence);
         assert!(run.text.contains("no requests overlapped, so this run proves nothing about a race"));
     }
+}
+
+#[tokio::test]
+async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence() {
+    let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
+    let run = run("vus: 4, maxDuration: '2s', gracefulStop: '0s'", code, 1).await;
+    assert_eq!(run.summary["meeting_points"][0]["requests"], 3);
 }
 
 #[tokio::test]
