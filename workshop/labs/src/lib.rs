@@ -113,7 +113,9 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     };
     if number.eq_ignore_ascii_case("worksheet") {
         // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
-        outln!("{}", page::WORKSHEET[args.lang as usize].trim_end().replace("../../../", ""));
+        let text = page::WORKSHEET[args.lang as usize].replace("../../../", "");
+        // The marks of its code blocks are for the checks of the documentation.
+        text.lines().filter(|line| !line.starts_with("```")).for_each(|line| outln!("{line}"));
         return ExitCode::SUCCESS;
     }
     match run_lab(number, &args, start_shop).await {

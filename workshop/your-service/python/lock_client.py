@@ -6,11 +6,13 @@
 
 Each `with` block has its own session, and a thread that keeps it alive. So threads can share a client, and closing the
 session cleans up after any error. If the close does not arrive, or the process dies, the session expires.
-A lock is not reentrant: a second block with the same name waits for the first.
+A lock is not reentrant: a second block with the same name waits for the first. After a fork, create a new client.
+Python can raise Ctrl-C just before the end of a block begins. Then the lock is held until that exception is dropped.
 """
 
 import http.client
 import json
+import math
 import random
 import socket
 import threading
@@ -29,6 +31,7 @@ SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 WAIT_MAX = 60.0  # the cluster's limit
 ANSWER_TIME = 1.0  # for one node; then the next one is asked
 ELECTION_TIME = 4.0  # how long after its wait an acquire still looks for a leader
+KEEP_ALIVE_MAX = 2.0  # between two keep-alives of a long session; they also find a new leader
 CHECK_EVERY = 0.1
 
 
@@ -54,6 +57,13 @@ class _Answer:
     def reason(self) -> str:
         """The end of an error's type, such as `not-leader`."""
         return str(self.body.get("type", "")).rpartition("/")[2]
+
+    @property
+    def is_final(self) -> bool:
+        """Is false if another node may answer better. An error without a reason comes from another kind of server."""
+        if self.status < 300 or self.reason == "lock-wait-timeout":
+            return True
+        return self.status < 500 and self.status != 421 and self.reason != ""
 
     def error(self) -> LockError:
         kind = LockUnavailable if self.status == 429 else LockError
@@ -86,6 +96,8 @@ class LockClient:
         """Holds all of `names` during a `with` block. Waits up to `wait` seconds for them, or raises a LockError."""
         if not 0 <= wait <= WAIT_MAX:
             raise ValueError(f"the wait must be 0 to {WAIT_MAX:g} seconds, not {wait}")
+        if not all(isinstance(name, str) for name in names):
+            raise TypeError('give each name as its own argument, as in lock("a", "b")')
         wait_until = _now() + wait
         with self._mutex:
             queue = self._queues.setdefault(frozenset(names), threading.Semaphore(SESSIONS_PER_LOCK))
@@ -117,10 +129,10 @@ class LockClient:
             node = untried[0]
             try:
                 answer = self._send(node, method, path, body, give_up, wait)
-                if answer.status != 421 and (answer.status < 500 or answer.reason == "lock-wait-timeout"):
+                if answer.is_final:
                     self._leader = node
                     return answer
-                last = f"{node[0]}:{node[1]} answered {answer.status} {answer.reason}"
+                last = f"{node[0]}:{node[1]} answered {answer.status} {answer.reason}: {answer.body.get('detail', '')}"
                 # The leader may be missing from our list. It comes last, because a follower also names one that has died.
                 if "leader" in answer.body and (named := _address(answer.body["leader"]["client_url"])) not in self._nodes:
                     self._nodes = [*self._nodes, named]
@@ -158,12 +170,15 @@ class Grant:
         self._session = session
 
     def is_lost(self) -> bool:
-        """Is true before another client can get the locks. An administrator's break is seen at the next keep-alive."""
+        """Is true before another client can get the locks, with two exceptions that only the next keep-alive shows.
+
+        These are an administrator's break, and a cluster that has lost its data.
+        """
         return self._session.has_ended()
 
-    def wait_until_lost(self, timeout: float) -> bool:
-        """Sleeps for `timeout` seconds, or until the locks are lost. Returns whether they are lost."""
-        return self._session.sleep(timeout)
+    def wait_until_lost(self, timeout: float | None = None) -> bool:
+        """Sleeps until the locks are lost, or for `timeout` seconds. Returns whether they are lost."""
+        return self._session.sleep(math.inf if timeout is None else timeout)
 
 
 class _Session:
@@ -178,10 +193,11 @@ class _Session:
             raise answer.error()
         self._extend(answer)
         self._thread = threading.Thread(target=self._keep_alive, name="lock-session", daemon=True)
-        self._thread.start()
 
     def acquire(self, names: tuple[str, ...], wait_until: float) -> int | None:
         """Returns the fencing token, or None if the session has ended or the cluster has dropped the request."""
+        # Only here, where the caller closes the session after any exception. Otherwise Ctrl-C could leave the thread running.
+        self._thread.start()
         wait = max(0.0, wait_until - _now())
         body = {"acquire_id": 1, "names": names, "wait_ms": round(wait * 1000)}
         try:
@@ -217,12 +233,13 @@ class _Session:
     def close(self) -> None:
         """Releases the locks. If the cluster does not answer soon, the thread continues to try."""
         self._ended.set()
-        self._thread.join(ELECTION_TIME)
+        if self._thread.is_alive():
+            self._thread.join(ELECTION_TIME)
 
     def _extend(self, answer: _Answer) -> None:
         # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different speeds.
         self._ends_at = answer.sent_at + self._client._ttl * 0.99
-        self._keep_alive_at = answer.sent_at + self._client._ttl / 3
+        self._keep_alive_at = answer.sent_at + min(self._client._ttl / 3, KEEP_ALIVE_MAX)
 
     def _keep_alive(self) -> None:
         with suppress(LockUnavailable):

@@ -66,11 +66,12 @@ class Shop:
                 if db.execute("update stock set token = :token where token < :token", {"token": token}).rowcount == 0:
                     raise LockLost
 
-        # 2. Read. The key comes first: a repeated purchase gets its ticket also when no seat is left.
+        # 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
         with self.transaction() as db:
-            if earlier := db.execute("select id from ticket where buyer = ? and key = ?", (buyer, key)).fetchone():
-                return int(earlier[0])
-            (seats,) = db.execute("select seats from stock").fetchone()
+            read = "select (select id from ticket where buyer = ? and key = ?), seats from stock"
+            earlier, seats = db.execute(read, (buyer, key)).fetchone()
+        if earlier is not None:
+            return int(earlier)
         if seats == 0:
             raise SoldOut
 

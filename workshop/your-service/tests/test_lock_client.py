@@ -1,11 +1,12 @@
 """The Python lock client, against a real cluster."""
 
 import json
+import sys
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from servers import PATIENCE, WithServers, free_port, request, until
+from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
 
 # `servers` puts its folder on the path.
 from lock_client import LockClient, LockError, LockTimeout, LockUnavailable
@@ -89,6 +90,11 @@ class LockClientTests(WithServers):
         follower = self.leader() % 3 + 1
         self.assertEqual(self.take(self.client([self.urls[follower - 1]])), 1)
 
+    def test_a_server_that_is_no_lock_node_is_passed_over(self):
+        port = free_port()
+        self.start("shop", sys.executable, EXAMPLES / "python/server.py", "--port", port, "--database", self.folder / "db")
+        self.assertEqual(self.take(self.client([f"http://127.0.0.1:{port}", *self.urls])), 1)
+
     def test_holder_and_waiter_continue_after_the_leader_is_killed(self):
         self.change_the_leader(lambda leader: leader.kill())
 
@@ -110,8 +116,9 @@ class LockClientTests(WithServers):
         url, seen = self.proxy(loses_reply=lambda seen: seen.count(seen[-1]) == 1)
         self.assertEqual(self.take(self.client([url], ttl=300)), 1)
         until(lambda: seen[-1][0] == "DELETE" and seen.count(seen[-1]) > 1, "the second close")
-        self.assertEqual([method for method, _, _ in dict.fromkeys(seen)], ["PUT", "POST", "DELETE"])
-        self.assertTrue(all(seen.count(sent) > 1 for sent in seen), seen)
+        needed = [sent for sent in seen if not sent[1].endswith("/keep-alive")]
+        self.assertEqual([method for method, _, _ in dict.fromkeys(needed)], ["PUT", "POST", "DELETE"])
+        self.assertTrue(all(seen.count(sent) > 1 for sent in needed), seen)
         self.assert_nothing_is_left()
 
     def test_a_grant_that_the_caller_never_receives_is_released(self):

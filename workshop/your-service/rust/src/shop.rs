@@ -71,12 +71,12 @@ impl Shop {
             }
         }
 
-        // 2. Read. The key comes first: a repeated purchase gets its ticket also when no seat is left.
-        let earlier = sqlx::query_scalar("select id from ticket where buyer = $1 and key = $2");
-        if let Some(id) = earlier.bind(buyer).bind(key).fetch_optional(&self.db).await? {
+        // 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
+        let read = sqlx::query_as("select (select id from ticket where buyer = $1 and key = $2), seats from stock");
+        let (earlier, seats): (Option<i64>, i64) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
+        if let Some(id) = earlier {
             return Ok(Outcome::Ticket(id));
         }
-        let seats: i64 = sqlx::query_scalar("select seats from stock").fetch_one(&self.db).await?;
         if seats == 0 {
             return Ok(Outcome::SoldOut);
         }

@@ -136,6 +136,7 @@ fn the_worksheet_leads_to_the_own_service_in_both_languages() {
     for (lang, title) in [("en", "# Worksheet"), ("es", "# Hoja de trabajo")] {
         let said = String::from_utf8(lab(&["worksheet", "--lang", lang]).stdout).unwrap();
         assert!(said.starts_with(title) && said.contains("(docs/your-service.md#find-the-race)"), "{said}");
+        assert!(!said.contains("skip="), "{said}");
     }
 }
 
