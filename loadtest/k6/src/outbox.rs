@@ -2,6 +2,8 @@
 
 use std::cell::RefCell;
 
+use reqwest::Url;
+
 use crate::http::{Connections, Job};
 
 #[derive(Default)]
@@ -11,4 +13,20 @@ pub(crate) struct Outbox {
     /// Each with the value of its tag `together`. They stay here until the VU waits, so that all requests of a batch or of
     /// `Promise.all` arrive at the meeting point at once.
     pub(crate) held: RefCell<Vec<(String, Job)>>,
+    last_url: RefCell<Option<Url>>,
+}
+
+impl Outbox {
+    pub(crate) fn new(vu_id: usize) -> Self {
+        Self { vu_id, ..Self::default() }
+    }
+
+    /// Parses a URL, unless it is the previous one. Many scripts repeat one request.
+    pub(crate) fn parse_url(&self, text: &str) -> Result<Url, String> {
+        let mut last = self.last_url.borrow_mut();
+        match last.as_ref().filter(|url| url.as_str() == text) {
+            Some(url) => Ok(url.clone()),
+            None => Ok(last.insert(Url::parse(text).map_err(|error| error.to_string())?).clone()),
+        }
+    }
 }

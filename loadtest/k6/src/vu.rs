@@ -77,7 +77,7 @@ impl Vu {
             is_in_init: Cell::new(true),
             iteration: Cell::default(),
             tags: RefCell::default(),
-            outbox: Rc::new(Outbox { vu_id: id, ..Outbox::default() }),
+            outbox: Rc::new(Outbox::new(id)),
             jar: Jar::default(),
             selected_jar: Cell::default(),
             expected: RefCell::new(Some([200..=399].into())),

@@ -106,7 +106,7 @@ impl Transfer {
 
     /// Sends the request that the parameters describe.
     fn send(&mut self, test: &Test) {
-        let mut request = match self.params.request() {
+        let mut request = match self.params.request(&self.outbox) {
             Ok(request) => request,
             Err(error) => return self.fail(test, error),
         };

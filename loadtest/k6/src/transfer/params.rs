@@ -9,6 +9,7 @@ use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Url};
 
 use crate::http::{Expected, Jar, NoResponse, Reply, Request};
+use crate::outbox::Outbox;
 
 /// What the script has asked for. A redirect changes it.
 pub(crate) struct Params {
@@ -58,8 +59,8 @@ impl Params {
         self.tags.iter().rfind(|tag| tag.0 == name).map(|tag| tag.1.as_str())
     }
 
-    pub(super) fn request(&self) -> Result<Request, NoResponse> {
-        let mut url = match Url::parse(&self.url) {
+    pub(super) fn request(&self, outbox: &Outbox) -> Result<Request, NoResponse> {
+        let mut url = match outbox.parse_url(&self.url) {
             Ok(url) if matches!(url.scheme(), "http" | "https") => url,
             Err(error) if self.url.contains("://") => {
                 return Err(NoResponse::new(NoResponse::INVALID_URL, format!("invalid URL: {error}")));
