@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 /// What the groups of one meeting point have done.
 #[derive(Default)]
 pub(crate) struct Evidence {
-    /// The requests that have come to the meeting point.
+    /// The requests that have reached the meeting point.
     pub(crate) requests: u64,
     pub(crate) groups: u64,
     /// The groups that left without a VU, because their wait had reached its limit.
