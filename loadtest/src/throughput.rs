@@ -1,7 +1,7 @@
 //! `loadtest throughput`: purchases per second of a `last-ticket` program, and of a second one for comparison.
 //!
 //! The programs are measured in alternating rounds, so a machine that becomes slower affects both. Two shops of the same program
-//! differ by a few percent for as long as they run, so each round of a comparison has new ones. The clients only use the
+//! can differ by a few percent, so each round of a comparison has new ones. The clients only use the
 //! public API, so older versions can be measured as well.
 
 mod measure;
