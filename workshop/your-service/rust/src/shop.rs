@@ -72,7 +72,8 @@ impl Shop {
         }
 
         // 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
-        let read = sqlx::query_as("select (select id from ticket where buyer = $1 and key = $2), seats from stock");
+        let read =
+            sqlx::query_as("select (select id from ticket where buyer = $1 and key = $2), seats from stock");
         let (earlier, seats): (Option<i64>, i64) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
         if let Some(id) = earlier {
             return Ok(Outcome::Ticket(id));
