@@ -12,6 +12,7 @@ use crate::support::crowd::outcomes;
 use crate::support::door::assert_kept;
 
 const REST_WITHIN: Duration = Duration::from_secs(60);
+const STORMS_MAX: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_raft_a_repeat_is_the_stored_answer_and_never_a_second_charge() {
@@ -58,7 +59,17 @@ pub(crate) async fn charges_once(suite: &AllInOne, size: StormPlan) {
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot be the cause.
 pub(crate) async fn charges_twice(suite: &AllInOne, size: StormPlan) {
-    let plan = plan(Strategy::None, StormPlan { lost_replies: 0, ..size });
+    // No delay helps this race, so a busy machine can miss it in one storm.
+    for _ in 0..STORMS_MAX {
+        if charges_too_many(suite, size).await > 0 {
+            return;
+        }
+    }
+    panic!("no buyer was charged twice in {STORMS_MAX} storms");
+}
+
+async fn charges_too_many(suite: &AllInOne, size: StormPlan) -> i64 {
+    let plan = Plan { run: RunId::fresh(), ..plan(Strategy::None, StormPlan { lost_replies: 0, ..size }) };
     let records = run(suite, &plan).await;
     let event = plan.storm_event_id();
     let audit = suite.door.at_rest(&event, REST_WITHIN).await;
@@ -67,8 +78,8 @@ pub(crate) async fn charges_twice(suite: &AllInOne, size: StormPlan) {
     eprintln!("none: {too_many} charges too many for {} keys; {:?}", charges.len(), outcomes(&records));
     let purchases = suite.door.checkout_book(&event).await.purchases.len();
     assert_eq!(too_many, (purchases - charges.len()) as i64, "each charge too many is a purchase too many");
-    assert!(too_many >= 1, "no buyer was charged twice: {charges:?}");
     assert_eq!(audit.double_charged, too_many, "the audit reads the same ledger");
+    too_many
 }
 
 fn plan(strategy: Strategy, size: StormPlan) -> Plan {
