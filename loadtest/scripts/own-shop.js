@@ -33,7 +33,7 @@ export const options = {
   setupTimeout: '5m',
   teardownTimeout: '5m',
   thresholds: {
-    // More is an oversell. Fewer means that the shop did not sell, or that one purchase took two seats.
+    // More than SEATS is an oversell. Fewer means that the shop did not sell, or that one purchase took two seats.
     sold: [`count<=${SEATS}`, `count>=${SEATS}`],
     unknown: ['count==0'],
     ...(TWICE > 0 && { sold_twice: ['count==0'] }),
@@ -64,7 +64,7 @@ export default function () {
   buy(TWICE + exec.vu.idInTest, 1, { together: 'more buyers than seats' });
 }
 
-// 3. A shop may turn buyers away in a rush. These buy the rest one by one, so that a correct shop has sold exactly SEATS.
+// 3. A shop may refuse buyers in a rush. More buyers now buy the rest one by one, so that a correct shop has sold exactly SEATS.
 export function teardown() {
   for (let more = 0; more <= SEATS; more++) {
     const [res] = buy(TWICE + BUYERS + more + 1, 1, {});
@@ -72,7 +72,7 @@ export function teardown() {
     if (!isSale(res)) break;
     if (more === SEATS) console.warn('the shop never refuses. If that answer means "sold out", set SOLD_TEXT to a text that only a sale has');
   }
-  // A count from the shop goes here. It also finds tickets of which no answer has told:
+  // A count from the shop goes here. It also finds tickets that no answer has shown:
   // if (http.get('http://127.0.0.1:3000/tickets').json('count') !== SEATS) exec.test.fail('the shop counts other tickets');
 }
 
@@ -92,10 +92,11 @@ function buy(buyer, copies, tags) {
   const urls = Array.from({ length: copies }, (_, copy) => fill(URLS[(buyer + copy) % URLS.length]));
   const first = http.batch(urls.map((url) => ({ method, url, body, params: { headers, tags: { name: 'purchase', ...tags } } })));
 
-  // After a timeout or a 5xx, the purchase may or may not have a seat. The same key asks which. 1212 is a refused connection.
-  const asksAgain = (/** @type {Response} */ res) => res.status === 429 || (isUnknown(res) && res.error_code !== 1212);
+  // After a timeout or a 5xx, the purchase may or may not have a seat. A retry with the same key finds out.
+  // The code 1212 is a refused connection, which is not retried.
+  const needsRetry = (/** @type {Response} */ res) => res.status === 429 || (isUnknown(res) && res.error_code !== 1212);
   let answers = first;
-  for (let tries = 0; tries < 20 && !answers.some(isSale) && answers.some(asksAgain); tries++) {
+  for (let tries = 0; tries < 20 && !answers.some(isSale) && answers.some(needsRetry); tries++) {
     sleep(0.25 + Math.random() / 2);
     answers = [http.request(method, urls[tries % copies], body, { headers, tags: { name: 'retry' } })];
   }
