@@ -99,7 +99,7 @@ impl GuardArgs {
 impl ChargeArgs {
     /// Builds the charge strategies of an instance.
     pub fn guards(&self, instance: &str) -> Guards {
-        let guards = Guards::new(client_config(&self.cluster, instance, self.session_ttl));
+        let guards = Guards::for_charges(client_config(&self.cluster, instance, self.session_ttl));
         if guards.charge_strategy(ChargeStrategy::Raft) != ChargeStrategy::Raft {
             tracing::warn!(
                 instance,

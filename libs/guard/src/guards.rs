@@ -47,10 +47,19 @@ impl Guards {
     /// The strategies that need no other server than the lock cluster. It is called when it is used first, so a service can start
     /// before it.
     pub fn new(cluster: ClientConfig) -> Self {
-        let has_urls = cluster.urls.iter().any(|url| !url.trim().is_empty());
-        let cluster = Arc::new(Cluster::new(cluster));
+        Self::of(Cluster::new(cluster))
+    }
+
+    /// [`Guards::new`] for checkout and billing. Their locks are rarely contended, so their calls can wait for a later entry of
+    /// the cluster's log (decision 0028).
+    pub(crate) fn for_charges(cluster: ClientConfig) -> Self {
+        Self::of(Cluster::new(cluster).with_batching_delay())
+    }
+
+    fn of(cluster: Cluster) -> Self {
+        let cluster = Arc::new(cluster);
         Self {
-            raft: has_urls.then(|| Turns::new(cluster.clone())),
+            raft: cluster.has_urls().then(|| Turns::new(cluster.clone())),
             cluster,
             pass_on: defaults::<PassingArgs>().pass_on,
             redis: None,

@@ -24,6 +24,13 @@
 //! An empty frame asks for an empty frame, so that a client can see that the node is alive. A node closes the
 //! connection of a client that has sent nothing for [`SILENCE_MAX`] (it checks that often, so it may take twice as long).
 //!
+//! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call, to put it into the log entry of a later one:
+//!
+//! * a release for up to 20 ms, unless a request waits for its lock. It is answered only when the lock is free.
+//! * an acquire for up to 5 ms, while any lock of the cluster has waiters.
+//!
+//! A node may ignore this header.
+//!
 //! [postcard]: https://postcard.jamesmunns.com/wire-format
 //!
 //! | type | encoding |
@@ -69,6 +76,8 @@ pub use write_deadline::{WRITE_DEADLINE, WriteDeadline};
 pub const PATH: &str = "/v1/pipe";
 /// The protocol to which the connection is upgraded.
 pub const PROTOCOL: &str = "lock-pipe/5";
+/// The value of `Prefer` with which a client allows the leader to delay its calls.
+pub const BATCHING_DELAY: &str = "batching-delay";
 /// The largest request. Sixteen names of 256 bytes fill half of it.
 pub const REQUEST_BYTES_MAX: usize = 8 << 10;
 /// How long a client may send nothing.

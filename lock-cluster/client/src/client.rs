@@ -37,7 +37,21 @@ impl LockClient {
     /// # Errors
     /// [`LockError::Invalid`] if there is no URL or a malformed one, or if the time to live or the label is out of range.
     pub async fn connect(config: ClientConfig) -> Result<Self, LockError> {
-        let transport = Transport::new(&config)?;
+        Self::with_transport(Transport::new(&config)?, &config)
+    }
+
+    /// Like [`LockClient::connect`], for a program that takes many uncontended locks, and drops its grants.
+    ///
+    /// The cluster may delay the calls of this client, and so writes fewer log entries: an acquire by up to 5 ms while any lock has
+    /// waiters, and a release by up to 20 ms while its own lock has none. So do not wait for [`Grant::release`] in a loop.
+    ///
+    /// # Errors
+    /// Those of [`LockClient::connect`].
+    pub async fn connect_with_batching_delay(config: ClientConfig) -> Result<Self, LockError> {
+        Self::with_transport(Transport::new(&config)?.with_batching_delay(), &config)
+    }
+
+    fn with_transport(transport: Transport, config: &ClientConfig) -> Result<Self, LockError> {
         let ttl = TtlMs::new(millis(config.ttl)).map_err(out_of_range("the time to live"))?;
         let label = Label::parse(&config.label).map_err(out_of_range("the label"))?;
         Ok(Self { shared: Arc::new(Shared::new(transport, ttl, label, config.token_floor)) })

@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Answer, Call, Leader, PATH, PROTOCOL, Problem, Reason};
+use lock_api::{Answer, BATCHING_DELAY, Call, Leader, PATH, PROTOCOL, Problem, Reason};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use tokio::sync::{Notify, watch};
@@ -37,6 +37,7 @@ type Slot = Arc<tokio::sync::Mutex<Option<Arc<Pipe>>>>;
 pub(crate) struct Transport {
     http: Client,
     token: Option<String>,
+    has_batching_delay: bool,
     nodes: watch::Sender<Nodes>,
     pipes: Mutex<BTreeMap<NodeUrl, Slot>>,
     silence: Arc<Notify>,
@@ -54,10 +55,16 @@ impl Transport {
         Ok(Self {
             http: http.map_err(|error| LockError::invalid("http-client", error.to_string()))?,
             token: config.token.clone(),
+            has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
             pipes: Mutex::default(),
             silence: Arc::default(),
         })
+    }
+
+    /// Allows each node to delay the calls of this client.
+    pub(crate) fn with_batching_delay(self) -> Self {
+        Self { has_batching_delay: true, ..self }
     }
 
     pub(crate) fn nodes(&self) -> Vec<NodeUrl> {
@@ -167,7 +174,10 @@ impl Transport {
 
     async fn open_pipe(&self, node: &str) -> Reply<Pipe> {
         let request = self.request(Method::GET, &format!("{node}{PATH}"));
-        let request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, PROTOCOL);
+        let mut request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, PROTOCOL);
+        if self.has_batching_delay {
+            request = request.header("prefer", BATCHING_DELAY);
+        }
         let response = request.send().await.map_err(root_cause)?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => {

@@ -33,6 +33,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(crate) struct Cluster {
     config: ClientConfig,
+    has_batching_delay: bool,
     /// Connected at its first use.
     client: OnceCell<LockClient>,
     /// When a majority last committed a command of this instance.
@@ -90,10 +91,20 @@ impl Cluster {
     pub(crate) fn new(config: ClientConfig) -> Self {
         Self {
             config,
+            has_batching_delay: false,
             client: OnceCell::new(),
             answered_at: Mutex::new(Instant::now()),
             checking: Semaphore::new(1),
         }
+    }
+
+    /// Whether there is a cluster to call.
+    pub(crate) fn has_urls(&self) -> bool {
+        self.config.urls.iter().any(|url| !url.trim().is_empty())
+    }
+
+    pub(crate) fn with_batching_delay(self) -> Self {
+        Self { has_batching_delay: true, ..self }
     }
 
     /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a long queue from a
@@ -126,7 +137,11 @@ impl Cluster {
     }
 
     async fn client(&self) -> Result<&LockClient, LockError> {
-        self.client.get_or_try_init(|| LockClient::connect(self.config.clone())).await
+        let connect = async || match self.has_batching_delay {
+            true => LockClient::connect_with_batching_delay(self.config.clone()).await,
+            false => LockClient::connect(self.config.clone()).await,
+        };
+        self.client.get_or_try_init(connect).await
     }
 
     pub(crate) async fn close(&self) {

@@ -197,3 +197,20 @@ async fn a_long_wait_for_a_held_lock_is_not_taken_for_a_missing_majority() {
     drop(held);
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checkout_and_billing_allow_a_batching_delay() {
+    let (cluster, metrics) = (LockCluster::start(1).await, Metrics::new("billing", "billing-1"));
+    let mut args: guard::ChargeArgs = service_kit::args::defaults();
+    args.cluster.lock_urls = cluster.urls();
+    let guards = args.guards("billing-1");
+    guards.register(&metrics);
+    drop(guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG).await.expect("free"));
+    let seconds = eventually(LONG, "the release to be counted", async || {
+        let text = metrics.encode();
+        text.lines().find(|line| line.contains("\"releasing\""))?.rsplit(' ').next()?.parse::<f64>().ok()
+    });
+    assert!(seconds.await >= 0.02, "{}", metrics.encode());
+    guards.close().await;
+    cluster.shutdown().await;
+}

@@ -67,6 +67,15 @@ impl LockState {
             && names.iter().any(|name| self.index.queues.get(name.as_str()).is_some())
     }
 
+    /// Returns whether a request holds its locks, and no other request waits for one of them.
+    pub fn holds_without_waiters(&self, session_id: SessionId, acquire_id: AcquireId) -> bool {
+        let Some(AcquireAnswer::Granted { names, .. }) = self.acquisition(session_id, acquire_id) else {
+            return false;
+        };
+        let mut queues = names.iter().filter_map(|name| self.index.queues.get(name.as_str()));
+        queues.all(|queue| queue.behind_first() == 0)
+    }
+
     /// Returns the size of the state.
     pub fn counts(&self) -> Counts {
         Counts {

@@ -88,7 +88,7 @@ impl Api {
     /// Answers the only call of a pipe.
     #[cfg(test)]
     pub(crate) async fn over_a_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
-        pipe::answer(self, &waiting::PipeWaiting::default(), call).await
+        pipe::answer(self, &waiting::PipeWaiting::default(), crate::service::Batching::AtOnce, call).await
     }
 
     /// Takes all connections that may wait.

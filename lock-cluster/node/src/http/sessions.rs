@@ -9,7 +9,7 @@ use lock_core::{AcquireAnswer, AcquireId, EndReason, SessionId};
 use service_kit::{ApiJson, ApiPath};
 
 use super::{Api, ApiError};
-use crate::service::granted;
+use crate::service::{Batching, granted};
 
 /// An open session. Only the client that has sent its id gets this answer.
 #[derive(serde::Serialize, utoipa::ToSchema)]
@@ -115,7 +115,8 @@ pub(crate) async fn acquire(
     // Escaped: a name may contain a line break.
     span.record("lock.name", tracing::field::debug(acquire.names.to_string()));
     let _connection = api.waiting.begin()?;
-    let (acquire_id, answer) = (acquire.acquire_id, api.service.acquire_traced(session_id, acquire).await?);
+    let acquire_id = acquire.acquire_id;
+    let answer = api.service.acquire_traced(Batching::AtOnce, session_id, acquire).await?;
     let reason = match answer {
         AcquireAnswer::Ended(EndReason::Released) => Some("released"),
         AcquireAnswer::Ended(EndReason::Abandoned) => Some("abandoned"),

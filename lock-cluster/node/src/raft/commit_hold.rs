@@ -1,8 +1,8 @@
 //! Delays a commit that is not sent with entries.
 //!
 //! When an entry is committed, the library tells each follower in a separate request. On a busy cluster the next entries
-//! follow within a millisecond and say the same, so these requests double the messages of an entry (a fifth of the processor
-//! time on a contended lock, decision 0014). So such a request is held back for a moment. It is dropped if entries follow
+//! follow within milliseconds and say the same, so these requests double the messages of an entry (a fifth of the processor
+//! time on a contended lock). So such a request is held back for a moment. It is dropped if entries follow
 //! that make it unnecessary, and sent otherwise.
 //!
 //! Nothing waits for it: the leader answers clients, and a read uses the stream of heartbeats, which ends after one request
@@ -17,7 +17,7 @@ use super::types::Cfg;
 use crate::runtime::ServiceRt;
 
 /// How long a commit is held back.
-pub const COMMIT_HELD: Duration = Duration::from_millis(3);
+pub const COMMIT_HELD: Duration = Duration::from_millis(20);
 
 /// Holds back the last commit of one stream. `I` is the kind of time that the stream uses.
 pub struct CommitHold<R: ServiceRt, I> {

@@ -18,7 +18,7 @@ use lock_core::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::REPEAT_WITHIN;
-use super::batcher::Queue;
+use super::queue::Queue;
 use crate::raft::Consensus;
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::ServiceRt;

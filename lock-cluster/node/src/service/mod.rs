@@ -20,6 +20,7 @@
 mod admin;
 mod batcher;
 mod expiry;
+mod queue;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,8 +39,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use self::batcher::{Batcher, Queue};
+use self::batcher::Batcher;
 use self::expiry::Expiry;
+pub(crate) use self::queue::Batching;
+use self::queue::Queue;
 use crate::faults::NodeFaults;
 use crate::raft::Consensus;
 use crate::replica::{ClusterClock, Replica};
@@ -83,7 +86,8 @@ impl<R: ServiceRt> LockService<R> {
         faults: NodeFaults,
     ) -> Self {
         let stopped = CancellationToken::new();
-        let (queue, batcher) = Batcher::new(consensus.clone(), clock.clone(), faults);
+        let (queue, collector) = Queue::new(replica.clone());
+        let batcher = Batcher::new(collector, consensus.clone(), clock.clone(), faults);
         let queue = Arc::new(queue);
         drop(R::spawn(batcher.run(stopped.clone())));
         let expiry = Expiry::new(consensus.clone(), clock, replica.clone(), queue.clone());
@@ -100,6 +104,11 @@ impl<R: ServiceRt> LockService<R> {
 
     /// Answers one call of a client. Dropping the future of an acquire gives it up.
     pub async fn answer(&self, call: Call) -> Answer {
+        self.answer_with(Batching::AtOnce, call).await
+    }
+
+    /// [`LockService::answer`] for a client that may allow a batching delay.
+    pub(crate) async fn answer_with(&self, batching: Batching, call: Call) -> Answer {
         let command = match call {
             Call::Open(session_id, OpenSession { ttl_ms: ttl, label, token_floor }) => {
                 if let Some(floor) = token_floor {
@@ -113,10 +122,13 @@ impl<R: ServiceRt> LockService<R> {
             Call::Close(session_id) => Command::CloseSession { session_id },
             Call::Release(session_id, acquire_id) => Command::Release { session_id, acquire_id },
             Call::Acquire(session_id, acquire) => {
-                return granted(acquire.acquire_id, self.acquire_traced(session_id, acquire).await?);
+                return granted(
+                    acquire.acquire_id,
+                    self.acquire_traced(batching, session_id, acquire).await?,
+                );
             }
         };
-        match self.propose(command).await? {
+        match self.propose_with(batching, command).await? {
             Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
             Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
             Reply::SessionClosed => Ok(Done::Closed),
@@ -129,6 +141,7 @@ impl<R: ServiceRt> LockService<R> {
     /// Runs [`LockService::acquire`] as a part of the client's trace.
     pub(crate) async fn acquire_traced(
         &self,
+        batching: Batching,
         session_id: SessionId,
         acquire: Acquire,
     ) -> Result<AcquireAnswer, Problem> {
@@ -142,14 +155,17 @@ impl<R: ServiceRt> LockService<R> {
         if let Some(traceparent) = traceparent {
             traces::join(&span, "lock-node", Some(&traceparent));
         }
-        self.acquire(session_id, acquire_id, names, wait_ms).instrument(span).await
+        self.acquire_with(batching, session_id, acquire_id, names, wait_ms).instrument(span).await
     }
 
     /// Puts a command into the leader's next batch, and waits until it is applied.
     pub async fn propose(&self, command: Command) -> Result<Reply, Problem> {
+        self.propose_with(Batching::AtOnce, command).await
+    }
+
+    async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
         self.inner.consensus.leading()?;
-        let has_to_wait = self.has_to_wait(&command);
-        let answered = self.inner.queue.ask(command, has_to_wait)?;
+        let answered = self.inner.queue.ask(command, batching)?;
         match R::timeout(PROPOSE_DEADLINE, answered).await {
             Ok(Ok(answer)) => answer,
             // The batcher has stopped, or the command is still in progress.
@@ -157,20 +173,21 @@ impl<R: ServiceRt> LockService<R> {
         }
     }
 
-    /// Whether the command is an acquire that has to wait for another session, as far as this node has applied the log.
-    fn has_to_wait(&self, command: &Command) -> bool {
-        match command {
-            Command::Acquire { session_id, acquire_id, names, wait, .. } if *wait > WaitMs::ZERO => {
-                self.inner.replica.look(|state| state.would_wait(*session_id, *acquire_id, names))
-            }
-            _ => false,
-        }
-    }
-
     /// Acquires all of `names`, and waits up to `wait` in the queue. Dropping the future gives the acquire up. After an
     /// error the acquire keeps its place for some seconds, and the caller should repeat it with the same id.
     pub async fn acquire(
         &self,
+        session_id: SessionId,
+        acquire_id: AcquireId,
+        names: LockNames,
+        wait: WaitMs,
+    ) -> Result<AcquireAnswer, Problem> {
+        self.acquire_with(Batching::AtOnce, session_id, acquire_id, names, wait).await
+    }
+
+    async fn acquire_with(
+        &self,
+        batching: Batching,
         session_id: SessionId,
         acquire_id: AcquireId,
         names: LockNames,
@@ -184,14 +201,14 @@ impl<R: ServiceRt> LockService<R> {
             .ok_or_else(|| Problem::new(Reason::Overloaded, "too many acquires wait at this node"))?;
         let mut abandon = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
 
-        let acquired =
-            match self.propose(Command::Acquire { session_id, acquire_id, names, wait, delivery }).await {
-                Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.await_turn(&mut woken, wait).await,
-                Ok(Reply::Acquire(answer)) => Ok(answer),
-                Ok(Reply::Refused(refusal)) => Err(refusal.into()),
-                Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
-                Err(error) => Err(error),
-            };
+        let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
+        let acquired = match self.propose_with(batching, command).await {
+            Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.await_turn(&mut woken, wait).await,
+            Ok(Reply::Acquire(answer)) => Ok(answer),
+            Ok(Reply::Refused(refusal)) => Err(refusal.into()),
+            Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
+            Err(error) => Err(error),
+        };
         match &acquired {
             Err(error) if error.reason.outcome_unknown() => abandon.later::<R>(),
             _ => abandon.disarm(),

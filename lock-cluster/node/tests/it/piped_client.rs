@@ -150,3 +150,20 @@ async fn a_server_without_pipes_is_reported_by_its_url() {
     let Err(LockError::Unavailable { detail }) = &refused else { panic!("{refused:?}") };
     assert!(detail.contains(&proxy.url()), "{detail}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_delayed_release_is_delayed_and_is_answered_only_when_the_lock_is_free() {
+    let cluster = Cluster::start(3).await;
+    let config = ClientConfig { ttl: TTL, ..ClientConfig::new((0..3).map(|at| cluster.url(at))) };
+    let client = LockClient::connect_with_batching_delay(config).await.expect("a client");
+    let mut were_delayed = 0;
+    for _ in 0..10 {
+        let grant = client.acquire(&gate(), SOON).await.expect("granted");
+        let began = std::time::Instant::now();
+        grant.release().await.expect("released");
+        were_delayed += u32::from(began.elapsed() >= Duration::from_millis(20));
+        assert_eq!(cluster.api.get("/v1/locks").await.expect(200)["locks"], json!([]));
+    }
+    // A command of the leader itself can end a delay.
+    assert!(were_delayed >= 8, "{were_delayed}");
+}

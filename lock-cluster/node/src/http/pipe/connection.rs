@@ -26,6 +26,7 @@ use tokio::time::{interval_at, sleep, sleep_until};
 
 use super::super::Api;
 use super::super::waiting::PipeWaiting;
+use crate::service::Batching;
 
 /// Acquires of one pipe in progress: as many as may wait for one name.
 const ACQUIRES_MAX: usize = 4_096;
@@ -39,11 +40,11 @@ const READ_BYTES: usize = 8 << 10;
 const CLOSE_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Serves an upgraded connection. `read` was received together with the upgrade.
-pub(super) async fn serve(api: &Api, slot: &Seat, stream: TcpStream, read: &[u8]) {
+pub(super) async fn serve(api: &Api, slot: &Seat, batching: Batching, stream: TcpStream, read: &[u8]) {
     let (reader, writer) = stream.into_split();
     let reader = FrameReader::new(reader).after(read).reading(READ_BYTES);
     let waiting = PipeWaiting::default();
-    let ask = |call| answer(api, &waiting, call);
+    let ask = |call| answer(api, &waiting, batching, call);
     let busy = |busy: bool| if busy { slot.work() } else { slot.rest() };
     let closing_deadline = async {
         api.closing.cancelled().await;
@@ -60,14 +61,19 @@ pub(super) async fn serve(api: &Api, slot: &Seat, stream: TcpStream, read: &[u8]
 }
 
 /// Answers a call and measures the time. A pipe with an acquire in progress counts as a connection that waits.
-pub(in crate::http) async fn answer(api: &Api, waiting: &PipeWaiting, call: Call) -> Answer {
+pub(in crate::http) async fn answer(
+    api: &Api,
+    waiting: &PipeWaiting,
+    batching: Batching,
+    call: Call,
+) -> Answer {
     let (duration, began) = (api.pipes.duration(&call), Instant::now());
     let answer = async {
         let _connection = match call {
             Call::Acquire(..) => Some(waiting.begin(&api.waiting)?),
             _ => None,
         };
-        api.service.answer(call).await
+        api.service.answer_with(batching, call).await
     };
     let answer = answer.await;
     duration.observe(began.elapsed().as_secs_f64());

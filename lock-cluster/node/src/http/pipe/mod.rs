@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use lock_api::{Call, PROTOCOL};
+use lock_api::{BATCHING_DELAY, Call, PROTOCOL};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -25,6 +25,7 @@ use tokio_util::task::TaskTracker;
 #[cfg(test)]
 pub(super) use self::connection::answer;
 use super::Api;
+use crate::service::Batching;
 
 /// The pipes of a node, and what is measured of them. Clones share it.
 #[derive(Clone)]
@@ -83,7 +84,10 @@ impl Pipes {
     )
 )]
 pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Response {
-    let is_asked_for = asks_for_pipe(request.headers());
+    let headers = request.headers();
+    let is_asked_for = lists(headers, "connection", "upgrade") && lists(headers, "upgrade", PROTOCOL);
+    let batching =
+        if lists(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
     let extensions = request.extensions_mut();
     let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Seat>>());
     let Some((upgrade, slot)) = connection.filter(|_| is_asked_for) else {
@@ -100,7 +104,7 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
         match upgraded.map(|upgraded| upgraded.downcast::<TokioIo<TcpStream>>()) {
             Ok(Ok(parts)) => {
                 api.pipes.open.inc();
-                connection::serve(&api, &slot, parts.io.into_inner(), &parts.read_buf).await;
+                connection::serve(&api, &slot, batching, parts.io.into_inner(), &parts.read_buf).await;
                 api.pipes.open.dec();
             }
             Ok(Err(_)) => tracing::error!("a pipe's connection is not a TCP connection"),
@@ -110,13 +114,10 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
     with_upgrade(StatusCode::SWITCHING_PROTOCOLS.into_response())
 }
 
-/// Both headers are lists, and their words are case-insensitive (RFC 9110 §7.6.1, §7.8).
-fn asks_for_pipe(headers: &HeaderMap) -> bool {
-    let lists = |name: header::HeaderName, wanted: &str| {
-        let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-        values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case(wanted))
-    };
-    lists(header::CONNECTION, "upgrade") && lists(header::UPGRADE, PROTOCOL)
+/// These headers are lists, and their words are case-insensitive (RFC 9110 §7.6.1 and §7.8, RFC 7240 §2).
+fn lists(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
+    let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case(wanted))
 }
 
 fn with_upgrade(mut response: Response) -> Response {

@@ -1,0 +1,236 @@
+//! The commands that wait for the next log entry, and when that entry is complete.
+//!
+//! An entry costs an fsync on a majority and a round trip, whether it holds one command or a thousand. So commands wait in a
+//! [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep their order: a keep-alive that arrived
+//! before an `Expire` wins. What makes the entries fewer:
+//!
+//! * Before it takes the commands, the collector lets the node's other tasks run a few times ([`TURNS`]). So calls that have
+//!   arrived on a socket become part of this entry.
+//! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an acquire that has to
+//!   wait for the lock anyway: it goes with the release that it waits for.
+//! * A client can allow a batching delay. Its release may then be delayed while no request waits for that lock, and its acquire
+//!   while the cluster is busy (decision 0028).
+//!
+//! The queue is bounded. A part of it is reserved for the node's own commands, which make room.
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lock_api::{Problem, Reason};
+use lock_core::{Command, LockState, Reply, WaitMs};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::replica::Replica;
+use crate::runtime::ServiceRt;
+
+/// The most commands of one entry.
+const BATCH_COMMANDS_MAX: usize = 1_024;
+/// The size of one entry, roughly. It limits the frames between members, and how long one entry delays the next.
+const BATCH_BYTES_MAX: usize = 256 << 10;
+/// How long a keep-alive may be delayed: a small part of the shortest time to live (500 ms).
+const KEEP_ALIVE_DELAY: Duration = Duration::from_millis(50);
+/// How long an acquire that has to wait may be delayed: longer than the next release takes.
+const WAITING_DELAY: Duration = Duration::from_millis(2);
+/// How long an acquire may be delayed if its client allows that.
+const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
+/// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next command.
+const RELEASE_DELAY: Duration = Duration::from_millis(20);
+/// How often the other tasks may run before the commands are taken. The first time reads what has arrived, the second puts
+/// it into the queue, and the others do the same for clients that were just answered.
+const TURNS: usize = 8;
+/// Commands of clients that may wait.
+const QUEUE_MAX: usize = 8_192;
+/// Room for the node's own commands.
+const RESERVE: usize = 4_096;
+
+pub(super) type Answer = Result<Reply, Problem>;
+
+/// Whether a client allows that its commands wait for others, to share their entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Batching {
+    AtOnce,
+    Delayed,
+}
+
+struct Proposal {
+    command: Command,
+    /// `None` if no caller waits for the reply.
+    answer: Option<oneshot::Sender<Answer>>,
+    delay_max: Duration,
+}
+
+/// The commands that wait for the next entry.
+pub(super) struct Queue {
+    sender: mpsc::Sender<Proposal>,
+    replica: Arc<Replica>,
+}
+
+impl Queue {
+    pub(super) fn new(replica: Arc<Replica>) -> (Self, Collector) {
+        let (sender, queue) = mpsc::channel(QUEUE_MAX + RESERVE);
+        (Self { sender, replica: replica.clone() }, Collector { queue, replica, acquires_before: Vec::new() })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.sender.max_capacity() - self.sender.capacity()
+    }
+
+    /// Adds the command of a client.
+    pub(super) fn ask(
+        &self,
+        command: Command,
+        batching: Batching,
+    ) -> Result<oneshot::Receiver<Answer>, Problem> {
+        if self.sender.capacity() <= RESERVE && !self.sender.is_closed() {
+            return Err(Reason::Overloaded.into());
+        }
+        let delay_max = self.replica.look(|state| delay_max(state, &command, batching));
+        let (answer, answered) = oneshot::channel();
+        self.put(Proposal { command, answer: Some(answer), delay_max })?;
+        Ok(answered)
+    }
+
+    /// Adds a command of the node itself, also when the queue is full for clients.
+    pub(super) fn ask_from_reserve(&self, command: Command) -> Result<oneshot::Receiver<Answer>, Problem> {
+        let (answer, answered) = oneshot::channel();
+        self.put(Proposal { command, answer: Some(answer), delay_max: Duration::ZERO })?;
+        Ok(answered)
+    }
+
+    /// Adds an `Abandon`, whose reply is not needed. Does not wait, because it is called from `drop`.
+    pub(super) fn tell(&self, command: Command) {
+        if let Err(error) = self.put(Proposal { command, answer: None, delay_max: Duration::ZERO }) {
+            tracing::warn!(%error, "an acquire without a client stays until its session ends");
+        }
+    }
+
+    fn put(&self, proposal: Proposal) -> Result<(), Problem> {
+        self.sender.try_send(proposal).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => Reason::Overloaded.into(),
+            mpsc::error::TrySendError::Closed(_) => Reason::ShuttingDown.into(),
+        })
+    }
+}
+
+/// The end of the [`Queue`] that fills entries.
+pub(super) struct Collector {
+    queue: mpsc::Receiver<Proposal>,
+    replica: Arc<Replica>,
+    /// The acquires of the entry before, which may not be applied yet.
+    acquires_before: Vec<Command>,
+}
+
+impl Collector {
+    /// Waits for a command, and takes all that are there. As long as all of them may be delayed, waits for more. `None` if
+    /// the queue is closed.
+    pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
+        next.add(self.queue.recv().await?);
+        for _ in 0..TURNS {
+            R::let_others_run().await;
+        }
+        let began = R::now();
+        loop {
+            while next.has_room()
+                && let Ok(proposal) = self.queue.try_recv()
+            {
+                next.add(proposal);
+            }
+            let delay = next.delay_max.saturating_sub(R::since(began));
+            if delay.is_zero() || !next.has_room() || self.has_awaited_release(&next.commands) {
+                break;
+            }
+            if let Ok(proposal) = R::timeout(delay, self.queue.recv()).await {
+                next.add(proposal?);
+            }
+        }
+        let acquires = next.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
+        self.acquires_before = acquires.cloned().collect();
+        Some(())
+    }
+
+    /// Whether a request may wait for one of the releases among `commands`. The state does not know the requests that are not
+    /// applied yet. If one of them has to wait for any lock, it counts as waiting for these.
+    fn has_awaited_release(&self, commands: &[Command]) -> bool {
+        self.replica.look(|state| {
+            let is_waiter_coming =
+                self.acquires_before.iter().chain(commands).any(|it| has_to_wait(state, it));
+            commands.iter().any(|command| match *command {
+                Command::Release { session_id, acquire_id } => {
+                    is_waiter_coming || !state.holds_without_waiters(session_id, acquire_id)
+                }
+                _ => false,
+            })
+        })
+    }
+
+    /// Accepts no more commands, and returns the callers of those that wait.
+    pub(super) fn close(&mut self) -> impl Iterator<Item = Option<oneshot::Sender<Answer>>> {
+        self.queue.close();
+        std::iter::from_fn(|| Some(self.queue.try_recv().ok()?.answer))
+    }
+}
+
+/// The commands of the next entry.
+pub(super) struct NextEntry {
+    pub(super) commands: Vec<Command>,
+    pub(super) answers: Vec<Option<oneshot::Sender<Answer>>>,
+    bytes: usize,
+    /// How long all of them may be delayed.
+    delay_max: Duration,
+}
+
+impl Default for NextEntry {
+    fn default() -> Self {
+        Self { commands: Vec::new(), answers: Vec::new(), bytes: 0, delay_max: Duration::MAX }
+    }
+}
+
+impl NextEntry {
+    fn has_room(&self) -> bool {
+        self.commands.len() < BATCH_COMMANDS_MAX && self.bytes < BATCH_BYTES_MAX
+    }
+
+    fn add(&mut self, Proposal { command, answer, delay_max }: Proposal) {
+        self.delay_max = self.delay_max.min(delay_max);
+        self.bytes += bytes(&command);
+        self.commands.push(command);
+        self.answers.push(answer);
+    }
+}
+
+/// Returns how long a command may wait for others.
+fn delay_max(state: &LockState, command: &Command, batching: Batching) -> Duration {
+    match (command, batching) {
+        (Command::KeepAlive { .. }, _) => KEEP_ALIVE_DELAY,
+        _ if has_to_wait(state, command) => WAITING_DELAY,
+        // A lock with waiters limits the speed. When it is released, the delayed commands go with that release.
+        (Command::Acquire { .. }, Batching::Delayed) if state.counts().waiters > 0 => ACQUIRE_DELAY,
+        (Command::Release { .. }, Batching::Delayed) => RELEASE_DELAY,
+        _ => Duration::ZERO,
+    }
+}
+
+/// Whether the command is an acquire that has to wait for another one, as far as this node has applied the log.
+fn has_to_wait(state: &LockState, command: &Command) -> bool {
+    match command {
+        Command::Acquire { session_id, acquire_id, names, wait, .. } if *wait > WaitMs::ZERO => {
+            state.would_wait(*session_id, *acquire_id, names)
+        }
+        _ => false,
+    }
+}
+
+/// The encoded size of a command, roughly.
+fn bytes(command: &Command) -> usize {
+    const FIXED: usize = 48;
+    let text = match command {
+        Command::Acquire { names, .. } => names.iter().map(|name| name.as_str().len() + 2).sum(),
+        Command::OpenSession { label, .. } => label.as_str().len(),
+        Command::Break { name, .. } => name.as_str().len(),
+        _ => 0,
+    };
+    FIXED + text
+}

@@ -1,0 +1,137 @@
+//! How long the collector waits for more commands, in virtual time.
+
+use lock_core::{AcquireId, ClusterTime, Delivery, Label, LockNames, SessionId, TtlMs};
+use tokio::time::{Instant, sleep};
+
+use super::*;
+use crate::replica::BatchContent;
+use crate::runtime::Tokio;
+
+const SESSION: SessionId = SessionId::new(uuid::Uuid::nil());
+const MS: Duration = Duration::from_millis(1);
+
+fn acquire(id: u64, names: &[&str]) -> Command {
+    Command::Acquire {
+        session_id: SESSION,
+        acquire_id: AcquireId::new(id),
+        names: LockNames::parse(names).unwrap(),
+        wait: WaitMs::new(1_000).unwrap(),
+        delivery: Delivery::new(id),
+    }
+}
+
+fn release(id: u64) -> Command {
+    Command::Release { session_id: SESSION, acquire_id: AcquireId::new(id) }
+}
+
+/// Returns the queue of a node in which the request 1 holds `a` and `b`, and that has then applied these commands.
+fn queue_after(applied: &[Command]) -> (Queue, Collector) {
+    let (ttl, label) = (TtlMs::new(5_000).unwrap(), Label::parse("test").unwrap());
+    let mut commands =
+        vec![Command::OpenSession { session_id: SESSION, ttl, label }, acquire(1, &["a", "b"])];
+    commands.extend_from_slice(applied);
+    let replica = Arc::new(Replica::default());
+    replica.apply(1, 1, BatchContent { at: ClusterTime::ZERO, commands });
+    Queue::new(replica)
+}
+
+/// Returns the commands of the next entry, and how long it was delayed.
+async fn next_entry(collector: &mut Collector) -> (Vec<Command>, Duration) {
+    let (mut next, began) = (NextEntry::default(), Instant::now());
+    collector.fill::<Tokio>(&mut next).await.unwrap();
+    (next.commands, began.elapsed())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_waits_for_another_command_only_if_its_client_allows_it() {
+    for (batching, delay) in [(Batching::AtOnce, Duration::ZERO), (Batching::Delayed, RELEASE_DELAY)] {
+        let (queue, mut collector) = queue_after(&[]);
+        queue.ask(release(1), batching).unwrap();
+        assert_eq!(next_entry(&mut collector).await, (vec![release(1)], delay));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_release_goes_with_the_next_acquire_whether_that_wants_its_lock_or_another() {
+    for later in [acquire(2, &["b"]), acquire(2, &["c"])] {
+        let (queue, mut collector) = queue_after(&[]);
+        queue.ask(release(1), Batching::Delayed).unwrap();
+        let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
+            sleep(5 * MS).await;
+            queue.ask(later.clone(), Batching::Delayed).unwrap();
+        });
+        assert_eq!(entry, (vec![release(1), later], 5 * MS));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_release_does_not_delay_a_waiter_wherever_its_acquire_is() {
+    for place in ["applied", "in the entry before", "in the queue"] {
+        let waiter = [acquire(2, &["b", "c"])];
+        let (queue, mut collector) = queue_after(if place == "applied" { &waiter } else { &[] });
+        if place != "applied" {
+            queue.ask(waiter[0].clone(), Batching::AtOnce).unwrap();
+        }
+        if place == "in the entry before" {
+            assert_eq!(next_entry(&mut collector).await, (waiter.to_vec(), WAITING_DELAY));
+        }
+        queue.ask(release(1), Batching::Delayed).unwrap();
+        let (commands, delay) = next_entry(&mut collector).await;
+        assert_eq!((commands.last(), delay), (Some(&release(1)), Duration::ZERO), "{place}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_for_another_lock_does_not_end_the_delay() {
+    let (queue, mut collector) = queue_after(&[acquire(2, &["c"]), acquire(3, &["c"])]);
+    queue.ask(release(1), Batching::Delayed).unwrap();
+    assert_eq!(next_entry(&mut collector).await.1, RELEASE_DELAY);
+}
+
+/// A waiting request can block others. A release of an unknown request is how a client checks the cluster.
+#[tokio::test(start_paused = true)]
+async fn the_release_of_a_request_that_holds_nothing_is_not_delayed() {
+    for id in [2, 3] {
+        let (queue, mut collector) = queue_after(&[acquire(2, &["b", "c"])]);
+        queue.ask(release(id), Batching::Delayed).unwrap();
+        assert_eq!(next_entry(&mut collector).await, (vec![release(id)], Duration::ZERO));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_acquire_waits_only_if_its_client_allows_it_and_a_lock_has_waiters() {
+    let waiter = [acquire(2, &["a"])];
+    for (batching, applied, delay) in [
+        (Batching::Delayed, &waiter[..], ACQUIRE_DELAY),
+        (Batching::Delayed, &[], Duration::ZERO),
+        (Batching::AtOnce, &waiter, Duration::ZERO),
+    ] {
+        let (queue, mut collector) = queue_after(applied);
+        queue.ask(acquire(3, &["c"]), batching).unwrap();
+        assert_eq!(next_entry(&mut collector).await.1, delay, "{batching:?} after {applied:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_acquire_does_not_delay_the_release_that_a_request_waits_for() {
+    for batching in [Batching::AtOnce, Batching::Delayed] {
+        let (queue, mut collector) = queue_after(&[acquire(2, &["a"])]);
+        queue.ask(acquire(3, &["c"]), Batching::Delayed).unwrap();
+        let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
+            sleep(MS).await;
+            queue.ask(release(1), batching).unwrap();
+        });
+        assert_eq!(entry, (vec![acquire(3, &["c"]), release(1)], MS));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn further_releases_do_not_extend_the_delay() {
+    let (queue, mut collector) = queue_after(&[acquire(2, &["c"])]);
+    queue.ask(release(1), Batching::Delayed).unwrap();
+    let (entry, ()) = tokio::join!(next_entry(&mut collector), async {
+        sleep(RELEASE_DELAY - MS).await;
+        queue.ask(release(2), Batching::Delayed).unwrap();
+    });
+    assert_eq!(entry, (vec![release(1), release(2)], RELEASE_DELAY));
+}
