@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use ticketing_types::{CallContext, PaymentKey};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 use crate::domain::Checkout;
 use crate::domain::purchase::Purchase;
@@ -22,9 +23,12 @@ const BATCH_MAX: usize = 100;
 /// How long a call waits for more purchases.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
+/// The time from one call to the next, unless the next one is full. A call costs five statements, however few purchases it has.
+const CALL_EVERY: Duration = Duration::from_millis(100);
+
 /// Works until the shutdown, and then captures what is left.
 pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
-    let mut batch = Vec::new();
+    let (mut batch, mut next_call) = (Vec::new(), Instant::now());
     loop {
         let received = tokio::select! {
             count = sold.recv_many(&mut batch, BATCH_MAX) => count,
@@ -38,7 +42,10 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         if received == 0 {
             return;
         }
-        tokio::time::sleep(BATCHING_DELAY).await;
+        if batch.len() < BATCH_MAX {
+            sleep_until(next_call.max(Instant::now() + BATCHING_DELAY)).await;
+        }
+        next_call = Instant::now() + CALL_EVERY;
         while batch.len() < BATCH_MAX
             && let Ok(purchase) = sold.try_recv()
         {

@@ -96,6 +96,8 @@ struct Book {
     stock: i64,
     holds: BTreeMap<String, Hold>,
     payments: BTreeMap<String, Payment>,
+    /// Calls that capture many payments.
+    capture_calls: u128,
     seen: Vec<Seen>,
     script: Vec<(Call, Trouble)>,
 }
@@ -179,6 +181,10 @@ impl World {
     /// Captures, all payments together.
     pub(crate) fn captures(&self) -> i64 {
         self.book().payments.values().map(|payment| payment.captures).sum()
+    }
+
+    pub(crate) fn capture_calls(&self) -> u128 {
+        self.book().capture_calls
     }
 
     /// Nothing is half done: no hold stands, no money is reserved.

@@ -123,6 +123,7 @@ pub(super) async fn capture(State(world): State<World>, Path(id): Path<String>) 
 }
 
 pub(super) async fn capture_many(State(world): State<World>, Json(wish): Json<Value>) -> Response {
+    world.book().capture_calls += 1;
     let mut captured = Vec::new();
     for id in wish["payment_ids"].as_array().unwrap() {
         let path = Path(id.as_str().unwrap().to_owned());
