@@ -80,8 +80,10 @@ impl Db {
         match self.engine() {
             Engine::Sqlite => "begin",
             // The usual limit is short because writers hold row locks. A reader holds none, and needs time to decode many rows.
+            // The best plan of an audit depends on the size of its event.
             Engine::Postgres => {
-                "begin isolation level repeatable read read only; set local idle_in_transaction_session_timeout = '10s'"
+                "begin isolation level repeatable read read only; set local idle_in_transaction_session_timeout = '10s';
+                 set local plan_cache_mode = auto"
             }
         }
     }
@@ -185,6 +187,14 @@ impl Db {
         match &self.inner {
             Inner::Sqlite(engine) => engine.ping().await,
             Inner::Postgres(engine) => engine.ping().await,
+        }
+    }
+
+    /// Opens all connections for writes now, so that a burst does not wait for them. They stay open for a minute.
+    pub async fn open_writers(&self) -> sqlx::Result<()> {
+        match &self.inner {
+            Inner::Sqlite(_) => Ok(()),
+            Inner::Postgres(engine) => engine.writers().fill().await,
         }
     }
 

@@ -4,7 +4,8 @@
 //! keeps a connection whose last work succeeded, and closes all others. Decision 0026 compares the two.
 //!
 //! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is lent: after a
-//! statement that commits, the same error would be an unknown outcome.
+//! statement that commits, the same error would be an unknown outcome. A connection in steady use gets none. That would
+//! double its round trips, and a server that stops under load interrupts statements in any case.
 
 use std::{
     fmt,
@@ -15,10 +16,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use sqlx::{ConnectOptions as _, Connection};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
+    task::yield_now,
     time::timeout,
 };
 
@@ -28,8 +30,12 @@ use crate::errors::timed_out;
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
 /// A connection that was not used for so long is closed: a server allows a hundred of them, for all instances.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// A connection that was used within this time gets no ping. So a busy pool sends few.
+/// A connection that was used within this time gets no ping.
 const TRUSTED_FOR: Duration = Duration::from_millis(5);
+/// A connection is in steady use after so many uses in a row, each within [`STEADY_PAUSE_MAX`] of the one before.
+const STEADY_AFTER: u32 = 16;
+/// Shorter than the idle timeouts of servers and proxies, and than the pauses of the workers in a shop without buyers.
+const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// How long the answer to a ping may take. A firewall that has forgotten a connection sends none.
 const PING_MAX: Duration = Duration::from_millis(500);
 /// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no further connections.
@@ -62,6 +68,19 @@ struct Idle<C> {
     connection: C,
     since: Instant,
     expires: Option<Instant>,
+    uses: UsesInARow,
+}
+
+/// How often a connection was used again within [`STEADY_PAUSE_MAX`], since its last longer pause.
+#[derive(Clone, Copy, Debug, Default)]
+struct UsesInARow(u32);
+
+impl UsesInARow {
+    /// Counts a use after this pause. Returns whether it needs a ping.
+    fn count(&mut self, pause: Duration) -> bool {
+        self.0 = if pause < STEADY_PAUSE_MAX { self.0.saturating_add(1) } else { 0 };
+        pause >= TRUSTED_FOR && self.0 < STEADY_AFTER
+    }
 }
 
 /// A connection. Dropped, it is closed: what it was doing is not known.
@@ -69,6 +88,7 @@ struct Idle<C> {
 pub struct Lent<C: Connection> {
     connection: C,
     expires: Option<Instant>,
+    uses: UsesInARow,
     pool: Arc<Pool<C>>,
     _permit: OwnedSemaphorePermit,
 }
@@ -113,24 +133,26 @@ impl<C: Connection> Pool<C> {
     pub async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
-        let (connection, expires) = match self.take_idle().await {
-            Some(Idle { connection, expires, .. }) => (connection, expires),
+        let (connection, expires, uses) = match self.take_idle().await {
+            Some(Idle { connection, expires, uses, .. }) => (connection, expires, uses),
             None => {
                 let opened =
                     timeout(WAIT_MAX, (self.open)()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
-                (opened.connection, opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR))
+                let expires = opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR);
+                (opened.connection, expires, UsesInARow::default())
             }
         };
-        Ok(Lent { connection, expires, pool: self.clone(), _permit: permit })
+        Ok(Lent { connection, expires, uses, pool: self.clone(), _permit: permit })
     }
 
     /// Returns the connection that was used last, if it is still open. If it is not, the older ones are not either.
     async fn take_idle(&self) -> Option<Idle<C>> {
         let mut idle = self.idle().pop()?;
         let idle_for = idle.since.elapsed();
+        let needs_ping = self.is_remote && idle.uses.count(idle_for);
         let is_usable = match idle.expires {
             Some(expires) if expires <= Instant::now() => false,
-            _ if !self.is_remote || idle_for < TRUSTED_FOR => true,
+            _ if !needs_ping => true,
             _ => match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
                 Ok(answer) => answer.is_ok(),
                 Err(_) => idle_for < REMEMBERED_FOR,
@@ -140,6 +162,18 @@ impl<C: Connection> Pool<C> {
             self.close_idle();
         }
         is_usable.then_some(idle)
+    }
+
+    /// Uses each connection that is not lent: opens it if it is missing, and otherwise keeps it from being closed as idle.
+    pub(crate) async fn fill(self: &Arc<Self>) -> sqlx::Result<()> {
+        let uses = (0..self.free.available_permits()).map(async |_| {
+            let lent = self.lend().await?;
+            // Otherwise the next use could get the same connection. To keep all until the last is open could block other callers.
+            yield_now().await;
+            lent.end(true);
+            Ok(())
+        });
+        join_all(uses).await.into_iter().collect()
     }
 
     /// Waits for the connections that are lent, and closes all.
@@ -194,7 +228,8 @@ impl<C: Connection> Lent<C> {
         let mut idle = self.pool.idle();
         idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
         if succeeded {
-            idle.push(Idle { connection: self.connection, since: Instant::now(), expires: self.expires });
+            let Self { connection, expires, uses, .. } = self;
+            idle.push(Idle { connection, since: Instant::now(), expires, uses });
         }
     }
 }
@@ -202,4 +237,20 @@ impl<C: Connection> Lent<C> {
 /// Limits how long `work` waits for its server. If the server's machine has disappeared, no answer and no error ever comes.
 pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
     timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not answer in time"))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steady_use_ends_the_pings_and_a_pause_brings_them_back() {
+        let mut uses = UsesInARow::default();
+        for _ in 0..2 {
+            let pings = (0..100).filter(|_| uses.count(STEADY_PAUSE_MAX / 2)).count();
+            assert_eq!(pings, STEADY_AFTER as usize - 1);
+            assert!(uses.count(STEADY_PAUSE_MAX));
+        }
+        assert!(!uses.count(TRUSTED_FOR / 2));
+    }
 }

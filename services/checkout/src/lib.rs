@@ -49,6 +49,8 @@ use crate::workers::recovery::Recovery;
 
 /// How long a call may take beyond its wait for a lock.
 const WORK: Duration = Duration::from_secs(5);
+/// Shorter than the time after which the pool closes an idle connection.
+const OPEN_WRITERS_EVERY: Duration = Duration::from_secs(20);
 
 /// Connects to the database and puts the parts together. Nothing listens yet, and no worker runs.
 pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::Result<Checkout> {
@@ -123,6 +125,12 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         let store = store.clone();
         async move { store.renew().await.and(store.shorten_claims().await) }
     });
+    // While connections are being opened, the buyers of a burst would pass one by one, and hardly race (decision 0029).
+    let db = checkout.store.db.clone();
+    let connections = repeat(OPEN_WRITERS_EVERY, shutdown.clone(), move || {
+        let db = db.clone();
+        async move { db.open_writers().await }
+    });
     checkout.tasks.spawn(fence::delete_all_unused(checkout.store.db.clone()));
     let recovery =
         Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into()).run();
@@ -134,6 +142,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     };
     Ok(service_kit::serve(listener, router, config.service.hosts, shutdown)
         .also(tokio::spawn(renewal))
+        .also(tokio::spawn(connections))
         .also(tokio::spawn(recovery))
         .also(tokio::spawn(captures::run(checkout.clone(), captures)))
         .also(tokio::spawn(drives))

@@ -65,7 +65,7 @@ impl PostgresDb {
         migrating.close().await?;
 
         let hosts = Arc::new(
-            hosts.with(|options| options.options(settings::USE_INDEXES).options([("search_path", &schema)])),
+            hosts.with(|options| options.options(settings::PLANS).options([("search_path", &schema)])),
         );
         let pool = |connections_max, only_reads| {
             let hosts = hosts.clone();

@@ -34,7 +34,11 @@ pub(super) const ALWAYS: [(&str, &str); 10] = [
 /// PostgreSQL keeps the plan of a prepared statement. If the table was small then, as in a new shop, that plan reads the whole
 /// table, and gets slower with each sale until the next `analyze`. So plans must use an index if there is one. A plan without
 /// one then looks so expensive that PostgreSQL would compile it, which takes longer than to run it.
-pub(super) const USE_INDEXES: [(&str, &str); 2] = [("enable_seqscan", "off"), ("jit", "off")];
+///
+/// In a full shop, PostgreSQL would plan some statements of a sale again for each execution, because a plan for the given values
+/// looks a little cheaper. Planning takes ten times as long as running them. So each statement keeps its generic plan.
+pub(super) const PLANS: [(&str, &str); 3] =
+    [("enable_seqscan", "off"), ("jit", "off"), ("plan_cache_mode", "force_generic_plan")];
 
 /// What a new session can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +106,7 @@ pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Resul
 /// Returns the settings of the URL and of `PGOPTIONS` that the shop replaces.
 pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
     let given = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
-    let mut names: Vec<_> = ALWAYS.iter().chain(&USE_INDEXES).map(|(name, _)| *name).collect();
+    let mut names: Vec<_> = ALWAYS.iter().chain(&PLANS).map(|(name, _)| *name).collect();
     names.push("transaction_timeout");
     names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
     // PostgreSQL accepts each beginning of off, false and no.

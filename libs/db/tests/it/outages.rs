@@ -66,6 +66,38 @@ async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_that_ends_in_steady_use_fails_one_statement_at_most_and_none_after_a_pause() {
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    for (pause, failures_max) in [(Duration::from_millis(200), 0), (Duration::ZERO, 4)] {
+        for _ in 0..20 {
+            join_all((0..4).map(async |_| write(&db).await.unwrap())).await;
+        }
+        database.end_sessions().await;
+        tokio::time::sleep(pause).await;
+        let results = join_all((0..20).map(|_| write(&db))).await;
+        let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+        assert!(
+            errors.len() <= failures_max && errors.iter().all(service_db::is_outcome_unknown),
+            "{errors:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_writers_can_be_opened_in_advance_also_beside_one_that_is_in_use() {
+    const ALL: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and application_name = 'pool'";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(&format!("{}?application_name=pool", database.url())).await;
+    for _ in 0..2 {
+        database.end_sessions().await;
+        write(&db).await.unwrap();
+        db.open_writers().await.unwrap();
+        assert_eq!(ask(database.url(), ALL).await, "4");
+    }
+}
+
 #[track_caller]
 fn assert_nothing_was_done(written: sqlx::Result<()>) {
     let problem = problem(&written.unwrap_err());

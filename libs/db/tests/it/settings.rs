@@ -1,12 +1,12 @@
 //! The settings that the shop relies on are in force, wherever other values come from.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use service_db::{Db, with_reader, with_writer};
+use service_db::{Db, with_reader, with_snapshot, with_writer};
 
 use crate::support::{New, ask, connect, owners, refusal, run};
 
 /// The name of a setting, the value of an administrator, and the value in a session of the shop.
-const SETTINGS: [(&str, &str, &str); 13] = [
+const SETTINGS: [(&str, &str, &str); 14] = [
     ("default_transaction_isolation", "serializable", "read committed"),
     ("synchronous_commit", "off", "on"),
     ("lock_timeout", "1ms", "5s"),
@@ -19,6 +19,7 @@ const SETTINGS: [(&str, &str, &str); 13] = [
     ("TimeZone", "Asia/Tokyo", "UTC"),
     ("DateStyle", "German", "ISO, MDY"),
     ("jit", "on", "off"),
+    ("plan_cache_mode", "force_custom_plan", "force_generic_plan"),
     // The shop does not rely on this one.
     ("work_mem", "7MB", "7MB"),
 ];
@@ -50,6 +51,16 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
             assert_eq!(in_force(&db, name).await, [value; 2], "{name} of the {source}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_may_plan_for_its_values_and_the_next_read_may_not() {
+    const SQL: &str = "select current_setting('plan_cache_mode')";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    let in_snapshot: String = with_snapshot!(db, c => sqlx::query_scalar(SQL).fetch_one(c).await).unwrap();
+    assert_eq!(in_snapshot, "auto");
+    assert_eq!(in_force(&db, "plan_cache_mode").await, ["force_generic_plan"; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

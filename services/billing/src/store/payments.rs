@@ -109,8 +109,7 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
         set status = new_status, authorization_id = new_authorization_id, captured_minor = new_captured_minor,
             claimed_until = new_claim, updated_at = changed_at, version = version + 1
         from change
-        where attempt_id = change.id and version = version_read
-        returning *";
+        where attempt_id = change.id and version = version_read";
     let now = &Utc::now();
     // If two requests have read the same version of a row, the first one changes it.
     let mut seen = BTreeSet::new();
@@ -128,7 +127,12 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
                 .push_bind(now)
                 .push_bind(row.version);
         });
-        sql.push(")").push(UPDATE).build_query_as().fetch_all(c).await
+        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads the whole table.
+        let mut ids = sql.push(")").push(UPDATE).push(" and attempt_id in (").separated(", ");
+        for row in once {
+            ids.push_bind(&row.attempt_id);
+        }
+        sql.push(") returning *").build_query_as().fetch_all(c).await
     })?;
     let take = |row: &Payment| {
         let is_from = |new: &Payment| new.attempt_id == row.attempt_id && new.version == row.version + 1;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
-use service_db::{Checked, with_reader};
+use service_db::{Checked, with_snapshot};
 use sqlx::FromRow;
 use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
@@ -71,7 +71,8 @@ impl Store {
     pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
         let mut decoding = VecDeque::new();
         let mut records = CheckoutRecords { purchases: Vec::new(), conflicts: Vec::new() };
-        with_reader!(self.db, c => {
+        // One statement needs no snapshot, but in one, PostgreSQL may plan for the size of this event.
+        with_snapshot!(self.db, c => {
             let mut chunks = sqlx::query(PURCHASES).bind(event_id).bind("\n").fetch(c).try_chunks(ROWS_AT_ONCE);
             while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
                 // On other threads, so that purchases do not wait for the audit.

@@ -144,8 +144,7 @@ async fn save((db, driving): &(Db, Driving), saves: &[(Purchase, DateTime<Utc>)]
             answer_body = saved.answer_body, cancel_requested = saved.cancel_requested, claimed_by = saved.claimed_by,
             claimed_until = saved.claimed_until, updated_at = saved_at, changed_at = saved_at
         from saved
-        where purchase_id = saved.id and claim_no = saved.claim
-        returning purchase_id, claim_no";
+        where purchase_id = saved.id and claim_no = saved.claim";
     let saved: Vec<(PurchaseId, i64)> = with_writer!(db, c => {
         let mut sql = QueryBuilder::new(SAVED);
         sql.push_values(saves, |mut row, (purchase, at)| {
@@ -174,7 +173,12 @@ async fn save((db, driving): &(Db, Driving), saves: &[(Purchase, DateTime<Utc>)]
                 .push_bind(claimed_until)
                 .push_bind(at);
         });
-        sql.push(")").push(SAVE).build_query_as().fetch_all(c).await
+        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads the whole table.
+        let mut ids = sql.push(")").push(SAVE).push(" and purchase_id in (").separated(", ");
+        for (purchase, _) in saves {
+            ids.push_bind(&purchase.id);
+        }
+        sql.push(") returning purchase_id, claim_no").build_query_as().fetch_all(c).await
     })?;
     // Two drivers of one purchase may save it at the same moment.
     Ok(saves.iter().map(|(purchase, _)| saved.contains(&(purchase.id.clone(), purchase.claim_no))).collect())

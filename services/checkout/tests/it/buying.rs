@@ -31,6 +31,17 @@ for_each_engine! {
         shop.close().await;
     }
 
+    async fn a_steady_sale_captures_at_most_ten_times_a_second(db: TestDb) {
+        let (shop, began) = (Shop::open(db, 30).await, std::time::Instant::now());
+        for key in 0..30 {
+            assert_eq!(shop.buy(&key.to_string(), &order("ann", 1)).await.status, 201);
+        }
+        shop.rest().await;
+        assert_eq!(shop.world.captures(), 30);
+        let (calls, took) = (shop.world.capture_calls(), began.elapsed());
+        assert!((1..=took.as_millis() / 100 + 1).contains(&calls), "{calls} calls in {took:?}");
+    }
+
     async fn a_declined_card_gives_the_seats_back(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         let mut wish = order("ann", 2);
@@ -222,4 +233,20 @@ for_each_engine! {
         let none = shop.get("/v1/audit-records/nothing").await.json();
         assert_eq!(none["purchases"], json!([]));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_connections_for_writes_are_open_before_the_first_buyer() {
+    const OTHERS: &str = "select count(*) from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
+    let Some(db) = testkit::postgres().await else { return };
+    let url = db.url().to_owned();
+    let shop = Shop::open(db, 1).await;
+    let mut observer = <sqlx::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
+    // Four for writes, and one for the reads of the workers.
+    testkit::eventually(SOON, "five connections", async || {
+        (sqlx::query_scalar::<_, i64>(OTHERS).fetch_one(&mut observer).await.unwrap() >= 5).then_some(())
+    })
+    .await;
+    drop(observer);
+    shop.close().await;
 }
