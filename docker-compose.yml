@@ -37,7 +37,8 @@ x-environment: &environment
   LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, the lock cluster answers only clients that send it
   ENABLE_FAULTS: "true" # for the experiments; never enable this in production
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
-  RUST_LOG: ${RUST_LOG:-info}
+  RUST_LOG: ${RUST_LOG:-}
+  WORKER_THREADS: &threads ${WORKER_THREADS:-1} # the containers share the cores, and waking a second thread costs more than it gains
 
 # The lock data contains the names lock-1 to lock-3. So the container that has a member also has its name.
 x-lock-environment: &lock-environment
@@ -52,7 +53,7 @@ x-lock-environment: &lock-environment
   ALLOWED_HOSTS: *hosts
   ENABLE_FAULTS: "true"
   OTEL_EXPORTER_OTLP_ENDPOINT: *traces
-  RUST_LOG: ${RUST_LOG:-info}
+  RUST_LOG: ${RUST_LOG:-}
 
 x-after-secrets: &after-secrets
   secrets:
@@ -259,6 +260,7 @@ services:
       PRESENTER_TOKEN_FILE: /secrets/presenter
       OTEL_EXPORTER_OTLP_ENDPOINT: *traces
       RUST_LOG: ${RUST_LOG:-warn} # so that the link is the last line
+      WORKER_THREADS: *threads
     ports:
       - "127.0.0.1:${FRONT_DOOR_PORT:-8080}:8080"
       - "${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}:8080" # Compose merges equal entries

@@ -10,9 +10,9 @@ use tracing_subscriber::{
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
 
 /// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the lock node
-/// logs that once, so openraft's own messages are left out.
+/// logs that once, so openraft's own messages are left out. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
-    openraft::engine::handler::replication_handler=error,chunked_wal=warn,sqlx=warn,hyper=warn";
+    openraft::engine::handler::replication_handler=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
 /// What a program logs that people run on a terminal.
 pub const QUIET_FILTER: &str = "warn,openraft=off";
 
@@ -89,6 +89,17 @@ mod tests {
             let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
             assert_eq!(traces_url("localhost:4318/", variable).as_deref(), url, "{name}={value}");
         }
+    }
+
+    #[test]
+    fn a_service_logs_no_line_for_a_flush_of_the_raft_log() {
+        let filter: Targets = DEFAULT_FILTER.parse().expect("it can be read");
+        for target in
+            ["raft_log::raft_log::state_machine::payload_cache", "chunked_wal::wal", "openraft::engine"]
+        {
+            assert!(!filter.would_enable(target, &tracing::Level::INFO), "{target}");
+        }
+        assert!(filter.would_enable("lock_node", &tracing::Level::INFO));
     }
 
     #[test]

@@ -40,6 +40,10 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) telemetry: TelemetryArgs,
 
+    /// Threads that run the requests. One is fastest where many services share a few cores [default: by the number of cores]
+    #[arg(long, env = "WORKER_THREADS", global = true, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) worker_threads: Option<u16>,
+
     /// The flags that have their value from the command line or from a variable.
     #[arg(skip)]
     pub(crate) named: Vec<String>,

@@ -34,7 +34,8 @@ fn main() -> ExitCode {
 fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     // In the whole shop, inventory and the front door have their own threads. So the other parts need one thread less.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
-    let threads = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
+    let by_cores = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
+    let threads = args.worker_threads.map_or(by_cores, usize::from);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(threads).enable_all().build()?;
     let result = runtime.block_on(run(args));

@@ -80,3 +80,19 @@ async fn survives(programs: &mut Programs, event: &str, victim: Name) {
     assert_eq!(charges.values().sum::<i64>(), i64::from(CAPACITY), "{charges:?}");
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_service_has_as_many_worker_threads_as_it_was_given() {
+    let mut counts = Vec::new();
+    for threads in ["1", "40"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = tokio::process::Command::new(testkit::binary("last-ticket"));
+        command.args(["gateway", "--listen", "127.0.0.1:0"]).env("WORKER_THREADS", threads).current_dir(&dir);
+        let mut gateway = testkit::Program::spawn("gateway", command).unwrap();
+        gateway.ready(READY_WITHIN).await;
+        counts.push(std::fs::read_dir(format!("/proc/{}/task", gateway.pid().unwrap())).unwrap().count());
+    }
+    // The log and the database have threads, too.
+    assert!(counts[0] < 20 && counts[1] > 40, "{counts:?}");
+}
