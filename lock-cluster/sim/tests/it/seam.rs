@@ -16,8 +16,16 @@ const FORBIDDEN: [&str; 8] = [
 ];
 
 /// Sockets and real files, which the simulation replaces with models, and tests, which run on tokio.
-const NOT_SIMULATED: [&str; 7] =
-    ["peer", "disk.rs", "snapshot.rs", "suite.rs", "flush_tests.rs", "joining_tests.rs", "runtime.rs"];
+const NOT_SIMULATED: [&str; 8] = [
+    "peer",
+    "disk.rs",
+    "snapshot.rs",
+    "suite.rs",
+    "flush_tests.rs",
+    "joining_tests.rs",
+    "queue/tests.rs",
+    "runtime.rs",
+];
 
 #[test]
 fn the_simulated_code_uses_only_its_runtime() {
