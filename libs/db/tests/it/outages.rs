@@ -67,7 +67,7 @@ async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_ends_in_steady_use_fails_one_statement_at_most_and_none_after_a_pause() {
+async fn each_ended_session_fails_at_most_one_statement_in_steady_use_and_none_after_a_pause() {
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
     for (pause, failures_max) in [(Duration::from_millis(200), 0), (Duration::ZERO, 4)] {
@@ -86,7 +86,7 @@ async fn a_session_that_ends_in_steady_use_fails_one_statement_at_most_and_none_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_writers_can_be_opened_in_advance_also_beside_one_that_is_in_use() {
+async fn all_writers_can_be_opened_in_advance_also_if_one_is_open() {
     const ALL: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and application_name = 'pool'";
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(&format!("{}?application_name=pool", database.url())).await;

@@ -152,7 +152,7 @@ async fn a_server_without_pipes_is_reported_by_its_url() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_delayed_release_is_delayed_and_is_answered_only_when_the_lock_is_free() {
+async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_lock_is_free() {
     let cluster = Cluster::start(3).await;
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new((0..3).map(|at| cluster.url(at))) };
     let client = LockClient::connect_with_batching_delay(config).await.expect("a client");
