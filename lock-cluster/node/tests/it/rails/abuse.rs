@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
 use super::{Fleet, SOON};
@@ -37,21 +38,30 @@ async fn is_hung_up_on(mut stream: TcpStream) -> bool {
     timeout(SOON, stream.read_to_end(&mut said)).await.is_ok()
 }
 
-/// Silent connections: `count` of them, or as many as this process may open.
-async fn crowd(addr: &str, count: usize) -> Vec<TcpStream> {
+/// Silent connections. All tests share the open files of this process, so there is one crowd at a time.
+struct Crowd {
+    _connections: Vec<TcpStream>,
+    _turn: MutexGuard<'static, ()>,
+}
+
+/// Opens [`CROWD`] connections, or fewer if they would take over three quarters of the files that this process may open.
+async fn crowd(addr: &str) -> Crowd {
+    static TURN: Mutex<()> = Mutex::const_new(());
+    let turn = TURN.lock().await;
     service_kit::limits::raise_nofile();
-    let mut crowd = Vec::new();
+    let count = CROWD.min(3 * service_kit::limits::connections_max());
+    let mut connections = Vec::new();
     for _ in 0..count {
         match timeout(SOON, TcpStream::connect(addr)).await {
-            Ok(Ok(stream)) => crowd.push(stream),
+            Ok(Ok(stream)) => connections.push(stream),
             stopped => {
-                println!("{} of {count} connections to {addr}: {stopped:?}", crowd.len());
+                println!("{} of {count} connections to {addr}: {stopped:?}", connections.len());
                 break;
             }
         }
     }
-    assert!(crowd.len() > 900, "{} are no crowd", crowd.len());
-    crowd
+    assert!(connections.len() > 900, "{} are no crowd", connections.len());
+    Crowd { _connections: connections, _turn: turn }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -82,7 +92,7 @@ async fn ten_thousand_silent_connections_keep_no_member_out() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let leader = fleet.leader().await;
-    let crowd = crowd(&fleet.peer_addr(leader), CROWD).await;
+    let crowd = crowd(&fleet.peer_addr(leader)).await;
     fleet.grants().await;
     // The member accepts and closes them one after the other.
     let few = async || (fleet.open_files(leader) < 512 + 200).then_some(());
@@ -104,7 +114,7 @@ async fn ten_thousand_idle_connections_make_room_for_requests() {
     fleet.open_files_max = Some(FEW_FILES);
     fleet.start_all().await;
     let leader = fleet.leader().await;
-    let crowd = crowd(&fleet.client_addr(leader), CROWD).await;
+    let crowd = crowd(&fleet.client_addr(leader)).await;
     for _ in 0..3 {
         fleet.grants().await;
     }
