@@ -6,6 +6,7 @@
 //! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
 //! * [`check_flags`] checks that every flag has an environment variable and a help text.
 //! * [`break_commits`] makes a PostgreSQL server close the connection during a commit.
+//! * [`EXPLAIN_PREPARED`] and [`looks_up_by`] check the plan of a prepared statement.
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockCluster`] runs lock nodes inside the test.
 //! * [`LockServer`] starts Redis, etcd or Consul.
@@ -23,6 +24,7 @@ mod flags;
 mod lock_cluster;
 mod lock_server;
 mod outputs;
+mod plans;
 mod program;
 mod server;
 mod skip;
@@ -37,6 +39,7 @@ pub use flags::check_flags;
 pub use lock_cluster::{LockCluster, lock_members};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
+pub use plans::{EXPLAIN_PREPARED, looks_up_by};
 pub use program::{Program, binary, free_ports};
 pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;

@@ -156,6 +156,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use testkit::{EXPLAIN_PREPARED, looks_up_by};
+
     use super::*;
     use crate::domain::payment::tests::row;
     use crate::store::MIGRATIONS;
@@ -170,5 +172,22 @@ mod tests {
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_plan_that_was_made_for_few_payments_does_not_read_all_to_update_a_batch() {
+        const FILL: &str = "insert into payment (attempt_id, payment_id, status, created_at, updated_at)
+            select n, n, 'voiding', now(), now() from generate_series(1, 20) as n returning *";
+        let Some(database) = testkit::postgres().await else { return };
+        let db = Db::connect(database.url(), MIGRATIONS).await.unwrap();
+        let rows: Vec<Payment> = with_writer!(db, c => sqlx::query_as(FILL).fetch_all(c).await).unwrap();
+        with_writer!(db, c => sqlx::query("analyze payment").execute(c).await.map(drop)).unwrap();
+        assert_eq!(update(&db, &rows).await.unwrap().iter().flatten().count(), 20);
+        let plan: Vec<String> = with_writer!(db, c => {
+            let explain: String = sqlx::query_scalar(EXPLAIN_PREPARED).bind("with change").fetch_one(&mut *c).await?;
+            sqlx::query_scalar(sqlx::AssertSqlSafe(explain)).fetch_all(c).await
+        })
+        .unwrap();
+        assert!(looks_up_by(&plan, "attempt_id"), "{plan:#?}");
     }
 }

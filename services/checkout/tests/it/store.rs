@@ -6,7 +6,9 @@ use std::time::Duration;
 use checkout::domain::purchase::{Order, Purchase, Terms, now};
 use checkout::domain::saga::{Outcome, Rejection};
 use checkout::store::{Driving, Store};
-use testkit::{TestDb, break_commits, for_each_engine, mend_commits};
+use futures::future::join_all;
+use service_db::with_writer;
+use testkit::{EXPLAIN_PREPARED, TestDb, break_commits, for_each_engine, looks_up_by, mend_commits};
 use ticketing_types::{CallContext, Currency, IdempotencyKey, Money, Strategy};
 use tokio::time::timeout;
 
@@ -148,4 +150,23 @@ async fn a_driver_that_gives_up_retries_until_the_database_answers() {
     assert!(timeout(Duration::from_millis(300), &mut given_up).await.is_err(), "no commit can succeed");
     mend_commits(db.url(), "purchase").await;
     given_up.await;
+}
+
+#[tokio::test]
+async fn a_plan_that_was_made_for_few_purchases_does_not_read_all_to_save_a_batch() {
+    let Some(db) = testkit::postgres().await else { return };
+    let store = open(&db).await;
+    let purchases: Vec<_> = (0..20).map(|key| purchase("ann", &key.to_string(), Strategy::Raft)).collect();
+    for purchase in &purchases {
+        assert!(store.insert(purchase).await.unwrap());
+    }
+    with_writer!(store.db, c => sqlx::query("analyze purchase").execute(c).await.map(drop)).unwrap();
+    let saved = join_all(purchases.iter().map(async |it| store.save(it, now()).await.unwrap())).await;
+    assert_eq!(saved, [true; 20]);
+    let plan: Vec<String> = with_writer!(store.db, c => {
+        let explain: String = sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;
+        sqlx::query_scalar(sqlx::AssertSqlSafe(explain)).fetch_all(c).await
+    })
+    .unwrap();
+    assert!(looks_up_by(&plan, "purchase_id"), "{plan:#?}");
 }
