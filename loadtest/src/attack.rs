@@ -76,6 +76,7 @@ pub(crate) async fn burst(
     retry_for: Duration,
     progress: &Progress,
 ) -> anyhow::Result<(Burst, u64)> {
+    buyers::burst::line_up(shop, plan).await;
     let orders = plan.burst_orders();
     let users = orders.len();
     progress.enter(Phase::Burst, users as u64);

@@ -1,13 +1,20 @@
 //! The burst: all buyers prepare their purchase, wait for each other, and send it at the same moment.
+//!
+//! Before that, the first of them [open their connections](line_up).
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
+
+/// Buyers who connect in advance: enough to begin the race, and too few to displace each other at a small front door.
+const LINED_UP_MAX: u32 = 128;
+/// How long a buyer waits for its connection. A shop that is slower gets its burst all the same.
+const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of a burst.
 #[derive(Debug, Clone, Default)]
@@ -41,8 +48,22 @@ impl Burst {
     }
 }
 
+/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new connections in pieces, and
+/// purchases that arrive so far apart hardly race (decision 0029).
+pub async fn line_up(shop: &Shop, plan: &Plan) {
+    // The front door answers this itself. For a request that it passes on, it would keep a further connection open.
+    let url = format!("{}/healthz", shop.base());
+    let requests = (0..(plan.buyers * plan.clicks).min(LINED_UP_MAX)).map(async |_| {
+        // A connection is used again only after its body was read.
+        shop.http().get(&url).timeout(LINE_UP_TIMEOUT).send().await?.bytes().await
+    });
+    // What is wrong with the shop shows in the answers to the purchases.
+    join_all(requests).await;
+}
+
 /// Releases the buyers of the plan at the same moment. They do not retry.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Burst {
+    line_up(shop, plan).await;
     let orders = plan.burst_orders();
     progress.enter(Phase::Burst, orders.len() as u64);
     let buyers = orders.into_iter().map(|order| once(shop, order, 0, plan.request_timeout));

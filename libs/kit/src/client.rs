@@ -3,11 +3,14 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use crate::lookups::SharedLookups;
+
 /// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
 pub fn http_client() -> reqwest::Client {
     http_client_builder()
         .redirect(reqwest::redirect::Policy::none())
         .tcp_nodelay(true)
+        .dns_resolver(SharedLookups::default())
         .connect_timeout(Duration::from_secs(1))
         .pool_max_idle_per_host(1024)
         // Shorter than the server's: a call on a connection that the server just closed has an unknown outcome.

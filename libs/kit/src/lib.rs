@@ -46,6 +46,7 @@ pub mod faults;
 mod health;
 pub mod hosts;
 pub mod limits;
+mod lookups;
 pub mod machine;
 pub mod metrics;
 mod outgoing;

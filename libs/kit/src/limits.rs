@@ -19,11 +19,40 @@ pub fn connections_max() -> usize {
     usize::try_from(connections).expect("a small number")
 }
 
-/// Raises the limit of open files as far as the system allows, and warns if that is not enough.
+/// Raises the limit of open files as far as the system allows, makes room for them, and warns if that is not enough.
 pub fn raise_nofile() {
     match rlimit::increase_nofile_limit(NOFILE_WANTED) {
         Ok(limit) if limit >= NOFILE_ENOUGH => tracing::debug!(limit, "open files"),
         Ok(limit) => tracing::warn!(limit, "few files may be open at once; large bursts may be refused"),
         Err(error) => tracing::warn!(%error, "cannot raise the limit of open files"),
+    }
+    #[cfg(target_os = "linux")]
+    grow_file_table();
+}
+
+/// Linux doubles the table of a process's open files whenever it is full, and each time stops the thread for 10 ms or more.
+/// The first burst would arrive in pieces, and hardly race (decision 0029). The table never shrinks, so one high descriptor
+/// is enough.
+#[cfg(target_os = "linux")]
+fn grow_file_table() {
+    let files = rlimit::Resource::NOFILE.get_soft().map_or(NOFILE_ENOUGH, |limit| limit.min(NOFILE_ENOUGH));
+    let highest = i32::try_from(files).expect("a small number") - 1;
+    let copy_there = |file| Ok(rustix::io::fcntl_dupfd_cloexec(file, highest)?);
+    if let Err(error) = std::fs::File::open("/dev/null").and_then(copy_there) {
+        tracing::debug!(%error, "the table of open files grows when it is needed");
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_of_open_files_has_room_for_a_burst() {
+        raise_nofile();
+        let status = std::fs::read_to_string("/proc/self/status").expect("Linux has it");
+        let size = status.lines().find_map(|line| line.strip_prefix("FDSize:")).expect("it is listed");
+        let limit = rlimit::Resource::NOFILE.get_soft().expect("it can be read");
+        assert!(size.trim().parse::<u64>().expect("a number") >= limit.min(NOFILE_ENOUGH), "{size}");
     }
 }

@@ -110,6 +110,14 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
 }
 
 #[tokio::test]
+async fn the_buyers_of_a_comparison_connect_before_the_burst() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let words = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm";
+    let (status, _) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
+    assert_eq!((status, toy.lined_up()), (Some(0), 20));
+}
+
+#[tokio::test]
 async fn throughput_sends_no_key_twice() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let words = "throughput --clients 1 --rounds 1 --seconds 200ms --strategies raft --measure latency,sales";

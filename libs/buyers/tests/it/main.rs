@@ -43,6 +43,17 @@ async fn an_honest_shop_passes() {
 }
 
 #[tokio::test]
+async fn up_to_128_buyers_connect_before_the_burst() {
+    for (buyers, lined_up) in [(40, 40), (150, 128)] {
+        let toy = ToyShop::start(None).await;
+        let (shop, plan) =
+            (Shop::new(&toy.base()).expect("a client"), Plan { buyers, ..plan(Strategy::Raft) });
+        round::run(&shop, &plan, &Progress::default()).await.expect("a round");
+        assert_eq!(toy.lined_up(), lined_up);
+    }
+}
+
+#[tokio::test]
 async fn a_shop_that_forgets_to_count_oversells() {
     let (report, _) = run(Strategy::None, Some(Defect::SellsForever)).await;
     assert_eq!(report.verdict, StrategyVerdict::RaceReproduced);

@@ -1,4 +1,4 @@
-//! A shop in memory: one mutex, four routes, and a defect on request.
+//! A shop in memory: one mutex, five routes, and a defect on request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -35,6 +35,7 @@ struct Books {
     by_key: BTreeMap<String, (u16, Value)>,
     seen_keys: BTreeSet<String>,
     replays: usize,
+    lined_up: usize,
 }
 
 #[derive(Clone)]
@@ -53,6 +54,7 @@ impl ToyShop {
     pub(crate) async fn start(defect: Option<Defect>) -> Self {
         let toy = Toy { books: Arc::default(), defect };
         let app = axum::Router::new()
+            .route("/healthz", get(health))
             .route("/v1/events", post(create))
             .route("/v1/purchases", post(buy))
             .route("/v1/purchases/{id}", get(purchase))
@@ -72,6 +74,11 @@ impl ToyShop {
     pub(crate) fn replays(&self) -> usize {
         self.books.lock().expect("not poisoned").replays
     }
+
+    /// Requests for `/healthz` between the creation of the burst's event and its first sale.
+    pub(crate) fn lined_up(&self) -> usize {
+        self.books.lock().expect("not poisoned").lined_up
+    }
 }
 
 impl Drop for ToyShop {
@@ -88,6 +95,13 @@ async fn create(State(toy): State<Toy>, Json(event): Json<Value>) -> Response {
         "available": capacity, "held": 0, "sold": 0, "oversold": 0, "availability": "available",
         "created_at": chrono::Utc::now()});
     (StatusCode::CREATED, Json(view)).into_response()
+}
+
+async fn health(State(toy): State<Toy>) {
+    let mut books = toy.books.lock().expect("not poisoned");
+    let is_early = books.capacity.keys().any(|event| event.starts_with("round"))
+        && !books.sales.iter().any(|(event, ..)| event.starts_with("round"));
+    books.lined_up += usize::from(is_early);
 }
 
 fn problem(status: u16, slug: &str) -> Response {
