@@ -13,7 +13,7 @@ use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
 
 /// Buyers who connect in advance: enough to begin the race, and too few to displace each other at a small front door.
 const LINED_UP_MAX: u32 = 128;
-/// How long a buyer waits for its connection. A shop that is slower gets its burst all the same.
+/// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of a burst.
@@ -48,8 +48,8 @@ impl Burst {
     }
 }
 
-/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new connections in pieces, and
-/// purchases that arrive so far apart hardly race (decision 0029).
+/// Opens a connection for each of the first buyers of the plan. A proxy such as Docker's accepts new connections in groups, and
+/// purchases that arrive far apart rarely overlap (decision 0029).
 pub async fn line_up(shop: &Shop, plan: &Plan) {
     // The front door answers this itself. For a request that it passes on, it would keep a further connection open.
     let url = format!("{}/healthz", shop.base());

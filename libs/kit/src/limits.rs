@@ -31,7 +31,7 @@ pub fn raise_nofile() {
 }
 
 /// Linux doubles the table of a process's open files whenever it is full, and each time stops the thread for 10 ms or more.
-/// The first burst would arrive in pieces, and hardly race (decision 0029). The table never shrinks, so one high descriptor
+/// The buyers of the first burst would arrive far apart (decision 0029). The table never shrinks, so one high descriptor
 /// is enough.
 #[cfg(target_os = "linux")]
 fn grow_file_table() {

@@ -1,7 +1,7 @@
 //! [`SharedLookups`]: one DNS lookup for all connections that are opened at about the same time.
 //!
-//! A burst opens a connection for each buyer, and reqwest would look the same name up for each. Docker answers such a crowd
-//! slowly, so the buyers would arrive one by one, and hardly race (decision 0029).
+//! A burst opens a connection for each buyer, and reqwest would look the same name up for each. Under Docker so many lookups
+//! are slow, so the buyers would arrive one by one (decision 0029).
 
 use std::collections::HashMap;
 use std::io;
