@@ -24,10 +24,14 @@ export async function eventually(look) {
   }
 }
 
-/** Takes a port below those of outgoing connections. */
-async function reservePort() {
-  const server = createServer().listen(randomInt(10_000, 32_000), "127.0.0.1");
-  return once(server, "listening").then(() => server, reservePort);
+/**
+ * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the process that listens
+ * on the first port owns the others. They are above the ports of workshop/your-service/tests, and below those of outgoing
+ * connections.
+ */
+async function reservePorts() {
+  const first = 100 * randomInt(230, 320);
+  return once(createServer().listen(first, "127.0.0.1").unref(), "listening").then(() => first, reservePorts);
 }
 
 for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
@@ -41,17 +45,16 @@ export class Shop {
   static at = (url, token) => Object.assign(new Shop(), { url: new URL(url).origin, token });
 
   static async start() {
-    const [shop, reserved] = [new Shop(), []];
+    const shop = new Shop();
+    let port = await reservePorts();
     shop.folder = mkdtempSync(join(tmpdir(), "check-page-"));
     shop.flags = ["--data-dir", shop.folder];
     for (const [flag, count] of Object.entries(PORTS)) {
-      const servers = await Promise.all(Array.from({ length: count }, reservePort));
-      shop.flags.push(`--${flag}`, servers.map((server) => server.address().port).join());
-      shop.urls[flag.replace(/-ports?$/, "")] = servers.map((server) => `http://127.0.0.1:${server.address().port}`);
-      reserved.push(...servers);
+      const ports = Array.from({ length: count }, () => ++port);
+      shop.flags.push(`--${flag}`, ports.join());
+      shop.urls[flag.replace(/-ports?$/, "")] = ports.map((port) => `http://127.0.0.1:${port}`);
     }
-    shop.url = `http://127.0.0.1:${reserved[0].address().port}`;
-    await Promise.all(reserved.map((server) => once(server.close(), "close")));
+    shop.url = shop.urls.port[0];
     process.once("exit", () => {
       shop.program.kill("SIGKILL");
       rmSync(shop.folder, { recursive: true, force: true, maxRetries: 5 });
