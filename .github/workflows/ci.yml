@@ -18,37 +18,92 @@ env:
   RUSTUP_TOOLCHAIN: "1.95" # a newer clippy may have new warnings, and the checks deny warnings
 
 jobs:
+  # Together, these jobs run each stage of .ci/run. It installs the programs that they need, and fails if one is missing.
   check:
+    name: .ci/run ${{ matrix.stages }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - stages: lint docs api
+          - stages: test
+          - stages: page examples compare
+          - stages: compose image
+          - stages: openapi your-service clone
+          - stages: semver
+          - stages: go
+            container: rust:1-bookworm # this stage unpacks packages of Debian
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    container: ${{ matrix.container }}
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0 # semver needs the commit of the last release
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
-      - run: .ci/run
+        with:
+          key: ${{ matrix.stages }}
+      - name: Let the tests of a full disk mount a file system in their own namespace
+        if: matrix.stages == 'test'
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/run ${{ matrix.stages }}
 
-  semver:
+  # The quick run of the tests, with the README's command. GitHub sets CI, so a test that lacks a program fails.
+  quick:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # for the commit of the last release
           persist-credentials: false
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: Swatinem/rust-cache@v2
-      - run: .ci/run semver
+      - name: Let the tests of a full disk mount a file system in their own namespace
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/install test
+      - run: |
+          test_command=$(grep -om1 '^cargo test[^#]*' README.md)
+          $test_command
 
   archive:
     if: github.event_name != 'pull_request'
     strategy:
       fail-fast: false
       matrix:
-        # An older Ubuntu, because the programs need at least the glibc that they were built with.
-        os: [ubuntu-22.04, ubuntu-22.04-arm, macos-15]
+        os: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.os }}
+    # An older Ubuntu, because the programs need at least the glibc that they were built with. docs/install.md names its version.
+    container: ubuntu:22.04
+    timeout-minutes: 60
+    steps:
+      - name: Install Git, a C compiler and Rust
+        run: |
+          apt-get update -qq
+          DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends build-essential ca-certificates curl git jq perl
+          # The checkout belongs to the user of the runner, and the steps run as root.
+          git config --system --add safe.directory '*'
+          curl --fail --silent --show-error --retry 3 --output /tmp/rustup.sh https://sh.rustup.rs
+          sh /tmp/rustup.sh -y --profile minimal --default-toolchain "$RUSTUP_TOOLCHAIN"
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: Swatinem/rust-cache@v2
+      - run: packaging/archive
+      - run: PROGRAMS=target/release .ci/check-install archive
+      - uses: actions/upload-artifact@v7
+        with:
+          name: last-ticket-${{ runner.os }}-${{ runner.arch }}
+          path: target/archive/
+          if-no-files-found: error
+
+  # We have not tried macOS, so a failure here does not stop the release.
+  archive-macos:
+    if: github.event_name != 'pull_request'
+    runs-on: macos-15
+    continue-on-error: true
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
@@ -57,9 +112,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: Swatinem/rust-cache@v2
       - run: packaging/archive
-      - run: PROGRAMS=target/release .ci/check-install archive
-        if: runner.os == 'Linux'
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: last-ticket-${{ runner.os }}-${{ runner.arch }}
           path: target/archive/
@@ -84,7 +137,7 @@ jobs:
   # A version tag publishes the image and the archives in this repository, after all checks have passed.
   image:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [check, semver, archive, install]
+    needs: [check, quick, archive, install]
     strategy:
       matrix:
         include:
@@ -99,7 +152,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
@@ -107,7 +160,9 @@ jobs:
       - run: packaging/publish image ${{ matrix.arch }}
 
   release:
-    needs: image
+    # Waits for the archive for macOS, but does not depend on its result.
+    needs: [image, archive-macos]
+    if: ${{ !cancelled() && needs.image.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -117,12 +172,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: last-ticket-*
           path: target/archive
