@@ -137,3 +137,56 @@ impl Turn {
         self.front.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::strategy::Acquiring;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    /// A lock service without a queue that grants each lock at once, and also the lock that it grants.
+    #[derive(Debug)]
+    struct Free;
+
+    impl LockService for Free {
+        fn acquire(self: Arc<Self>, _: &[String], _: Duration) -> Acquiring<'_> {
+            Box::pin(async { Ok(Box::new(Free) as Box<dyn HeldLock>) })
+        }
+
+        fn has_queue(&self) -> bool {
+            false
+        }
+    }
+
+    impl HeldLock for Free {
+        fn fencing_token(&self) -> Option<u64> {
+            None
+        }
+
+        fn is_lost(&self) -> bool {
+            false
+        }
+
+        fn pause_keep_alive(&self) -> Box<dyn Send> {
+            Box::new(())
+        }
+
+        fn release(self: Box<Self>) -> Releasing {
+            Box::pin(async {})
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_old_grant_is_not_passed_on_and_the_next_request_leaves_time_for_other_instances() {
+        let (turns, names) = (Turns::new(Arc::new(Free)), ["a".to_owned()]);
+        let mut first = turns.take(&names, LONG).await.unwrap();
+        first.granted_at -= Duration::from_secs(1);
+        let began = tokio::time::Instant::now();
+        let (second, ()) = tokio::join!(biased; turns.take(&names, LONG), async {
+            first.end(Duration::from_millis(500)).expect("it is released").await;
+        });
+        assert!(!second.unwrap().was_passed_on);
+        assert!(began.elapsed() >= PAUSE_MAX);
+    }
+}

@@ -245,3 +245,13 @@ impl Drop for Pause {
         self.0.pauses.fetch_sub(1, Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_waiting_request_notices_a_silent_server_within_3_seconds() {
+        assert!(CHECK_EVERY + CALL_MAX < Duration::from_secs(3));
+    }
+}

@@ -8,7 +8,9 @@ use testkit::{LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
 
 const SHORT: Duration = Duration::from_millis(100);
-const LONG: Duration = Duration::from_secs(20);
+const LONG: Duration = Duration::from_secs(30);
+/// No session expires during a test.
+const TTL: Duration = Duration::from_secs(120);
 
 /// Returns the guards of one process: they have their own session.
 fn guards_of(cluster: &LockCluster, label: &str) -> Guards {
@@ -17,7 +19,7 @@ fn guards_of(cluster: &LockCluster, label: &str) -> Guards {
 
 fn guards_showing(cluster: &LockCluster, label: &str, token: Option<&str>) -> Guards {
     Guards::new(ClientConfig {
-        ttl: Duration::from_millis(500),
+        ttl: TTL,
         label: label.to_owned(),
         token: token.map(str::to_owned),
         ..ClientConfig::new(cluster.urls())
@@ -61,7 +63,8 @@ async fn one_is_inside_and_the_next_one_has_a_higher_token() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_does_not_know_that_somebody_else_is_inside_but_its_token_tells() {
     let cluster = LockCluster::start(1).await;
-    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
+    let one = Guards::new(ClientConfig { ttl: Duration::from_secs(3), ..ClientConfig::new(cluster.urls()) });
+    let two = guards_of(&cluster, "two");
     let paused = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
     let later = one.enter(Strategy::Raft, &["event/3".to_owned()], LONG).await.expect("free");
@@ -190,7 +193,7 @@ async fn the_lock_of_a_charge_is_never_passed_on() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_wait_for_a_held_lock_is_not_taken_for_a_missing_majority() {
     let cluster = LockCluster::start(1).await;
-    let [one, two] = [(); 2].map(|()| Guards::new(ClientConfig::new(cluster.urls())));
+    let (one, two) = (guards_of(&cluster, "one"), guards_of(&cluster, "two"));
     let held = one.enter(Strategy::Raft, &names(), LONG).await.expect("free");
     let refused = two.enter(Strategy::Raft, &names(), Duration::from_secs(5)).await;
     assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));

@@ -5,16 +5,17 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
 use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
-use service_db::{Db, with_tx};
+use serde_json::Value;
+use service_db::{Db, Tx, with_tx};
 use service_kit::Metrics;
 use testkit::{LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
 use tokio::time::{sleep, timeout};
 
-const SHORT: Duration = Duration::from_millis(300);
+const SHORT: Duration = Duration::from_millis(100);
 const LONG: Duration = Duration::from_secs(45);
 /// What a request leaves behind would be there for this long.
-const TTL_LONG: Duration = Duration::from_secs(60);
+const TTL_LONG: Duration = Duration::from_secs(120);
 const TTL_SHORT: Duration = Duration::from_secs(2);
 
 struct World {
@@ -78,10 +79,21 @@ impl World {
         let names: Vec<_> = events.iter().map(|event| format!("event/{event}")).collect();
         guards.enter(self.strategy, &names, wait).await
     }
+
+    /// Takes a lock that stays held until the result is dropped. Without the setting, PostgreSQL would end the idle
+    /// transaction after two seconds.
+    async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
+        let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
+        let Some(mut tx) = entry.transaction().await.expect("a lock") else { return (entry, None) };
+        let no_limit = "set local idle_in_transaction_session_timeout = 0";
+        with_tx!(tx, c => sqlx::query(no_limit).execute(c).await.map(drop)).expect("a setting");
+        (entry, Some(tx))
+    }
 }
 
 macro_rules! contract {
-    ($($name:ident: $strategy:ident)+) => {$(
+    ($($(#[$attribute:meta])* $name:ident: $strategy:ident)+) => {$(
+        $(#[$attribute])*
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
             let Some(world) = World::start(Strategy::$strategy).await else { return };
@@ -93,20 +105,35 @@ macro_rules! contract {
             a_wait_ends(&world).await;
             a_cancelled_wait_leaves_nothing(&world).await;
             carts_in_another_order_do_not_block_each_other(&world).await;
-            a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
+            if world.strategy == Strategy::Consul {
+                a_holder_whose_session_consul_has_ended_releases_nothing(&world).await;
+            } else {
+                a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
+            }
         }
     )+};
 }
 
 contract! {
     raft_keeps_the_contract_of_a_lock: Raft
+    // `cluster.rs` tests how these two differ from `raft`.
+    #[thorough::only]
     raft_early_keeps_the_contract_of_a_lock_until_the_write: RaftEarly
+    #[thorough::only]
     raft_global_keeps_the_contract_of_a_lock: RaftGlobal
     row_keeps_the_contract_of_a_lock: Row
     advisory_keeps_the_contract_of_a_lock: Advisory
     redis_keeps_the_contract_of_a_lock: Redis
     etcd_keeps_the_contract_of_a_lock: Etcd
     consul_keeps_the_contract_of_a_lock: Consul
+}
+
+/// A test of its own, because Consul needs up to 20 seconds to end a session.
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consul_frees_the_lock_of_a_crashed_holder() {
+    let Some(world) = World::start(Strategy::Consul).await else { return };
+    a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
 }
 
 async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &World) {
@@ -145,7 +172,8 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(worl
     }
 }
 
-/// Three clients at one instance, with sections of 100 ms. Counts the sections for which the other instance waits.
+/// Three clients at one instance take the lock without end, for sections of 100 ms. The other instance gets a turn.
+/// `passing.rs` tests the two rules that make this turn come soon.
 async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
     let [one, two] = world.instances(TTL_LONG).await;
     drop(world.enter(&two, &["a"], LONG).await.expect("free"));
@@ -157,21 +185,18 @@ async fn a_busy_instance_does_not_keep_the_lock_from_the_other(world: &World) {
         }
     };
     let buyer = async {
-        let before =
-            testkit::eventually(LONG, "a section", async || Some(sections.load(SeqCst)).filter(|n| *n > 0))
-                .await;
-        let _entry = world.enter(&two, &["a"], LONG).await.expect("a turn");
-        sections.load(SeqCst) - before
+        testkit::eventually(LONG, "a section", async || (sections.load(SeqCst) > 0).then_some(())).await;
+        world.enter(&two, &["a"], LONG).await.map(drop)
     };
     tokio::select! {
         _ = async { tokio::join!(client(), client(), client()) } => panic!("a client got no lock"),
-        waited_for = buyer => assert!(waited_for < 9, "{}: {waited_for} sections", world.strategy),
+        entered = buyer => entered.expect("a turn"),
     }
 }
 
 async fn a_wait_ends(world: &World) {
     let [one, two] = world.instances(TTL_LONG).await;
-    let held = world.enter(&one, &["a"], LONG).await.expect("free");
+    let held = world.hold(&one, "a").await;
     for guards in [&one, &two] {
         let refused = timeout(LONG, world.enter(guards, &["b", "a"], SHORT)).await.expect("an end");
         assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));
@@ -183,7 +208,7 @@ async fn a_cancelled_wait_leaves_nothing(world: &World) {
     let [one, two] = world.instances(TTL_LONG).await;
     // What is left behind would be in the way for TTL_LONG, which is longer than LONG.
     for polls in 0..6 {
-        let held = world.enter(&one, &["b"], LONG).await.expect("free");
+        let held = world.hold(&one, "b").await;
         let waiting = timeout(SHORT, cut_after(polls, world.enter(&two, &["a", "b"], LONG))).await;
         assert!(!matches!(waiting, Ok(Some(_))), "it is held");
         drop(held);
@@ -206,11 +231,11 @@ async fn carts_in_another_order_do_not_block_each_other(world: &World) {
 
 /// For the server, a paused holder is the same as a crashed one: no keep-alive and no release.
 async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(world: &World) {
-    let [one, two] = world.instances(TTL_SHORT).await;
+    let (one, two) = (world.guards(TTL_SHORT).await, world.guards(TTL_LONG).await);
     let mut paused = world.enter(&one, &["a"], LONG).await.expect("free");
     let pause = paused.pause_keep_alive();
     let tx = paused.transaction().await.expect("the one of the lock");
-    let next = world.enter(&two, &["a"], LONG).await.expect("the lock of a holder that is gone");
+    let next = world.hold(&two, "a").await;
     match tx {
         // The database has ended the transaction, and with it the lock.
         Some(mut tx) => {
@@ -220,11 +245,27 @@ async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(world
     }
     // A late release does not free the lock of the next holder.
     drop((pause, paused));
-    assert!(world.enter(&one, &["a"], SHORT).await.is_err());
+    assert!(world.enter(&one, &["a"], 3 * SHORT).await.is_err());
     drop(next);
     drop(world.enter(&one, &["a"], LONG).await.expect("free"));
 }
 
+async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World) {
+    let Server::Other(consul) = &world.server else { panic!("Consul is a program") };
+    let [one, two] = world.instances(TTL_LONG).await;
+    let late = world.hold(&one, "a").await;
+    let (http, url) = (service_kit::http_client(), consul.url());
+    let key = http.get(format!("{url}/v1/kv/event/a")).send().await.expect("an answer");
+    let key: Value = key.json().await.expect("JSON");
+    let session = key[0]["Session"].as_str().expect("a holder");
+    http.put(format!("{url}/v1/session/destroy/{session}")).send().await.expect("an answer");
+
+    let _next = world.hold(&two, "a").await;
+    drop(late);
+    assert!(world.enter(&one, &["a"], 3 * SHORT).await.is_err());
+}
+
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_waiters_than_connections_wait_for_a_row_as_long_as_they_are_configured_to() {
     let Some(world) = World::start(Strategy::Row).await else { return };

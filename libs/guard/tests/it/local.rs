@@ -54,10 +54,10 @@ async fn a_strategy_whose_server_is_not_configured_says_so() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_that_is_away_is_an_answer_in_bounded_time() {
-    let unused = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    let guards = Guards::new(ClientConfig::new([format!("http://{}", unused.expect("a free port"))]));
+    let nowhere = format!("http://127.0.0.1:{}", testkit::free_ports(1)[0]);
+    let guards = Guards::new(ClientConfig::new([nowhere]));
     let names = names();
     let entering = guards.enter(Strategy::Raft, &names, Duration::ZERO);
     let entered = tokio::time::timeout(Duration::from_secs(20), entering).await.expect("bounded");
