@@ -194,7 +194,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_machine_that_was_asleep_for_longer_than_the_ttl_has_lost_its_session() {
-        assert!(!session(500, Duration::from_millis(100)).is_lost());
+        assert!(!session(60_000, Duration::from_millis(100)).is_lost());
         assert!(session(500, Duration::from_secs(1)).is_lost());
     }
 

@@ -6,7 +6,7 @@ use super::*;
 async fn three_nodes_elect_a_leader_and_apply_the_same() {
     let cluster = Cluster::start(3).await;
     let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 60_000).await;
+    let session_id = open_session(&service, 300_000).await;
     let answer = acquire_now(&service, session_id, 1, "gate").await;
     cluster.in_step().await;
     let leader = service.status().id;

@@ -36,7 +36,7 @@ async fn the_log_ends_a_snapshot_or_two_behind_the_present() {
 async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessions_alive() {
     let cluster = Cluster::start(1).await;
     let service = cluster.lead().await;
-    let session_id = open_session(service, 60_000).await;
+    let session_id = open_session(service, 300_000).await;
     let tokens = Tokens { client: None, admin: None };
     let api = Api::new(service.clone(), tokens, None, CancellationToken::new());
     let router = router(api.clone(), service_kit::Faults::disabled());

@@ -11,10 +11,10 @@ const POLLS_MAX: usize = 50;
 async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
     let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 60_000).await;
+    let session_id = open_session(&service, 300_000).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(30_000));
+        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
         if let Some(answer) = cut_after(polls, acquire).await {
             token(&answer.unwrap());
             assert!(polls >= 2, "it waits for the log at least");
@@ -29,12 +29,12 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
 async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
     let service = cluster.lead().await.clone();
-    let holder = open_session(&service, 60_000).await;
-    let session_id = open_session(&service, 60_000).await;
+    let holder = open_session(&service, 300_000).await;
+    let session_id = open_session(&service, 300_000).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
         acquire_now(&service, holder, id.get(), "gate").await;
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(30_000));
+        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
         // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and its answer.
         let hand_over = async {
             eventually(SOON, "it waits", async || (service.status().waiters == 1).then_some(())).await;
@@ -79,7 +79,8 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     nothing_is_left(service).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// On one thread, because only there can the clock be moved forward.
+#[tokio::test]
 async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(cluster.leader().await);
@@ -93,6 +94,10 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     node.faults().switches().set("lock.after-commit", None).unwrap();
     let repeat = tokio::time::timeout(Duration::from_millis(200), acquire()).await;
     assert!(repeat.is_err(), "it waits, and its client hangs up");
+    // The first request keeps its place for five seconds.
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(5)).await;
+    tokio::time::resume();
     eventually(SOON, "it is abandoned", async || (service.status().waiters == 0).then_some(())).await;
     release(service, holder, AcquireId::new(1)).await;
     nothing_is_left(service).await;

@@ -4,30 +4,22 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
-    let mut cluster = Cluster::start(4).await;
+    let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     cluster.in_step().await;
-    // Slow disks, so that time passes between the two entries of a change.
-    for (_, node) in cluster.running() {
-        node.faults().switches().arm("raft.append", always("delay=100ms")).unwrap();
-    }
-    let service = cluster.service(leader).clone();
-    let stays: BTreeSet<u64> = cluster.members.iter().map(|member| member.id).collect();
-    let leaves = (leader as u64 + 1) % 4 + 1;
-    let stays: BTreeSet<u64> = stays.into_iter().filter(|id| *id != leaves).collect();
-    let (asked, voters) = (service.clone(), stays.clone());
+    // The new voters have no majority while one of them is stopped, so the change cannot get beyond its first entry.
+    let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.stop(stopped).await;
+    let stays = BTreeSet::from([next as u64 + 1, stopped as u64 + 1]);
+    let (asked, voters) = (cluster.service(leader).clone(), stays.clone());
     let changing = tokio::spawn(async move { asked.change_members(voters).await });
-    // Until all nodes have the first entry, so that the next leader has it, too.
-    while !cluster.running().all(|(_, node)| node.service().status().changing_members) {
-        assert!(!changing.is_finished(), "the change ended before its first entry was seen");
-        tokio::task::yield_now().await;
-    }
-    // Another node than the old leader must write the second entry.
+    eventually(SOON, "the next leader to have the first entry", async || {
+        cluster.service(next).status().changing_members.then_some(())
+    })
+    .await;
     changing.abort();
     cluster.stop(leader).await;
-    for (_, node) in cluster.running() {
-        node.faults().switches().set("raft.append", None).unwrap();
-    }
+    cluster.launch(stopped).await;
 
     eventually(SOON, "a leader that has finished the change", async || {
         let mut running = cluster.running().map(|(_, node)| node.service().status());
@@ -107,11 +99,13 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     let leader = cluster.leader().await;
     let lead = cluster.service(leader).clone();
     let (voter, learner) = ((leader + 1) % 3, cluster.take_in().await);
-    let session_id = open_session(&lead, 60_000).await;
+    let session_id = open_session(&lead, 300_000).await;
     let term = lead.status().term;
     for at in [voter, learner] {
         // Cut off when it is removed, so that it does not receive the entry.
         lead.remove_member(at as u64 + 1).await.unwrap();
+    }
+    for at in [voter, learner] {
         let service = cluster.service(at);
         eventually(SOON, "it to know that it was removed", async || {
             (service.status().role == Role::Removed).then_some(())

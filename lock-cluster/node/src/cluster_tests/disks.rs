@@ -7,6 +7,9 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::HostedNode;
 
+/// Several times the half second that a founder without others waits before it founds a cluster.
+const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
+
 /// The reason for which the node has to stop.
 async fn stops(cluster: &Cluster, at: usize) -> String {
     tokio::time::timeout(SOON, cluster.node(at).failed()).await.expect("it notices in time")
@@ -181,8 +184,7 @@ async fn the_founder_of_a_cluster_that_grew_founds_no_second_one_on_an_empty_dis
     let leader = cluster.leader().await;
     assert_ne!(leader, 0);
     cluster.nodes[0] = Some(Node::start_with(alone, SNAPSHOT_EVERY, None).await.unwrap());
-    let long_enough = Duration::from_secs(3);
-    let led = found_within(long_enough, async || cluster.service(0).status().leader).await;
+    let led = found_within(LONG_ENOUGH, async || cluster.service(0).status().leader).await;
     assert_eq!(led, None, "it leads alone");
     assert_eq!(cluster.service(0).status().members, []);
 }

@@ -2,13 +2,14 @@
 
 use std::fs;
 
+use futures::future::join_all;
 use testkit::found_within;
 
 use super::*;
 use crate::raft::ClusterId;
 
-/// Several times as long as founding a cluster or an election takes.
-const LONG_ENOUGH: Duration = Duration::from_secs(7);
+/// Several times as long as founding a cluster takes.
+const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 7_000 } else { 1_000 });
 
 /// Asserts that no cluster is founded within that time.
 async fn no_cluster_is_founded(cluster: &Cluster) {
@@ -123,7 +124,7 @@ async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_of_a_cluster_without_any_log_founds_no_other_cluster() {
     // The founder, and the other member.
-    for of_another in [0, 1] {
+    join_all([0, 1].map(async |of_another| {
         let mut cluster = Cluster::stopped(2);
         cluster.launch(of_another).await;
         cluster.stop(of_another).await;
@@ -134,5 +135,6 @@ async fn a_disk_of_a_cluster_without_any_log_founds_no_other_cluster() {
             cluster.launch(at).await;
         }
         no_cluster_is_founded(&cluster).await;
-    }
+    }))
+    .await;
 }

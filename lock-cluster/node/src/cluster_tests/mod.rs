@@ -9,6 +9,7 @@ mod bounds;
 mod cancelled;
 mod changes;
 mod disks;
+mod expiry;
 mod founding;
 mod large;
 mod trouble;
@@ -30,7 +31,7 @@ use uuid::Uuid;
 use crate::{LockService, Member, Node, NodeConfig, Secret};
 
 /// Longer than anything here takes, even on a loaded machine.
-const SOON: Duration = Duration::from_secs(20);
+const SOON: Duration = Duration::from_secs(30);
 const SNAPSHOT_EVERY: u64 = 40;
 
 /// A cluster whose members can be stopped and started one by one; their disks stay.

@@ -64,7 +64,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_reports_an_unknown_outcome() {
 async fn a_lost_reply_is_an_unknown_outcome_and_a_repetition_gets_it() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(cluster.leader().await);
-    let session_id = open_session(node.service(), 60_000).await;
+    let session_id = open_session(node.service(), 300_000).await;
     node.faults().switches().arm("lock.after-commit", always("drop-reply")).unwrap();
     let lost = node.service().acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
     assert_eq!(lost, Err(Reason::OutcomeUnknown.into()));
@@ -79,13 +79,15 @@ async fn strangers_on_the_peer_port_are_disconnected() {
     cluster.leader().await;
     let port: SocketAddr = cluster.members[0].peer_addr.parse().unwrap();
     assert_eq!(port.ip(), Ipv4Addr::LOCALHOST);
-    for garbage in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[4, 0, 0, 0, 1], b""] {
+    let garbage = [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[4, 0, 0, 0, 1], b""];
+    futures::future::join_all(garbage.map(async |garbage| {
         let mut stranger = tokio::net::TcpStream::connect(port).await.unwrap();
         stranger.write_all(garbage).await.unwrap();
         let mut heard = Vec::new();
         // Wrong messages at once, silence and half messages after a deadline.
         let _ =
             tokio::time::timeout(SOON, stranger.read_to_end(&mut heard)).await.expect("it is disconnected");
-    }
+    }))
+    .await;
     cluster.lead().await.propose(Command::Expire).await.unwrap();
 }

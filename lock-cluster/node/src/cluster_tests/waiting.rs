@@ -8,13 +8,13 @@ use super::*;
 async fn a_waiter_is_woken_by_the_release_and_in_order() {
     let cluster = Cluster::start(3).await;
     let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 60_000).await;
+    let session_id = open_session(&service, 300_000).await;
     let held = acquire_now(&service, session_id, 1, "gate").await;
     let mut waiters = Vec::new();
     for id in 2..=4 {
         let waiting = service.clone();
         waiters.push(tokio::spawn(async move {
-            waiting.acquire(session_id, AcquireId::new(id), names(&["gate"]), wait(30_000)).await
+            waiting.acquire(session_id, AcquireId::new(id), names(&["gate"]), wait(60_000)).await
         }));
         eventually(SOON, "it waits", async || (service.status().waiters == id as usize - 1).then_some(()))
             .await;
@@ -34,7 +34,7 @@ async fn a_waiter_is_woken_by_the_release_and_in_order() {
 async fn a_wait_that_is_over_and_a_wait_that_was_dropped_leave_nothing() {
     let cluster = Cluster::start(1).await;
     let service = cluster.lead().await.clone();
-    let session_id = open_session(&service, 60_000).await;
+    let session_id = open_session(&service, 300_000).await;
     acquire_now(&service, session_id, 1, "gate").await;
     let over = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(100)).await;
     assert_eq!(over, Ok(AcquireAnswer::Ended(EndReason::TimedOut)));
@@ -55,14 +55,19 @@ async fn a_wait_that_is_over_and_a_wait_that_was_dropped_leave_nothing() {
 async fn a_silent_session_expires_also_across_an_election() {
     let mut cluster = Cluster::start(3).await;
     let service = cluster.lead().await.clone();
-    let silent = open_session(&service, 1_000).await;
     let waiting = open_session(&service, 300_000).await;
-    acquire_now(&service, silent, 1, "gate").await;
+    // On a busy machine, a session can expire before its acquire arrives.
+    let silent = eventually(SOON, "a short session that holds the lock", async || {
+        let silent = open_session(&service, 1_000).await;
+        let acquired = service.acquire(silent, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
+        matches!(acquired, Ok(AcquireAnswer::Granted { .. })).then_some(silent)
+    })
+    .await;
     cluster.in_step().await;
     let old = cluster.leader().await;
     cluster.stop(old).await;
     let service = cluster.lead().await;
-    let granted = service.acquire(waiting, AcquireId::new(1), names(&["gate"]), wait(15_000)).await;
+    let granted = service.acquire(waiting, AcquireId::new(1), names(&["gate"]), wait(60_000)).await;
     token(&granted.unwrap());
     let late = service.propose(Command::KeepAlive { session_id: silent, acknowledged: None }).await;
     assert_eq!(late, Ok(Reply::Refused(Refusal::SessionExpired)));

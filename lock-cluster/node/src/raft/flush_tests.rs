@@ -25,12 +25,12 @@ use crate::replica::{ClusterClock, Replica};
 use crate::service::LockService;
 use crate::{Member, NodeFaults};
 
-pub(super) const SOON: Duration = Duration::from_secs(20);
+pub(super) const SOON: Duration = Duration::from_secs(30);
 /// Long enough for a thousand commits, if they did not wait for the disk.
 const MEANWHILE: Duration = Duration::from_millis(300);
 
 /// `Some` while flushes are held back.
-pub(super) type Held = Arc<Mutex<Option<Vec<Flushed>>>>;
+pub(crate) type Held = Arc<Mutex<Option<Vec<Flushed>>>>;
 
 struct SlowDevice {
     disk: DiskLog,
@@ -77,7 +77,7 @@ impl LogDevice for SlowDevice {
     }
 }
 
-async fn lone_node(dir: &Path, held: Held) -> (Consensus<crate::Tokio>, LockService) {
+pub(crate) async fn lone_node(dir: &Path, held: Held) -> (Consensus<crate::Tokio>, LockService) {
     let members: Vec<Member> = vec!["1=127.0.0.1:1,127.0.0.1:2".parse().unwrap()];
     let (consensus, service) = member(&members, &identity(dir, 1), dir, held).await;
     if consensus.may_found().await.unwrap() {
@@ -138,6 +138,19 @@ pub(super) fn listen(
     closing.drop_guard()
 }
 
+/// Waits until the device holds a flush back, and asserts that the proposal is not answered then.
+async fn assert_waits_for_flush(proposed: impl Future, held: &Held) {
+    let waited = async {
+        eventually(SOON, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
+        tokio::time::sleep(MEANWHILE).await;
+    };
+    tokio::select! {
+        biased;
+        _ = proposed => panic!("answered before it was durable"),
+        () = waited => {}
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_answered_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
@@ -148,7 +161,7 @@ async fn nothing_is_answered_before_its_flush() {
     let before = service.status();
     *held.lock().unwrap() = Some(Vec::new());
     let mut proposed = Box::pin(service.propose(Command::Expire));
-    assert!(tokio::time::timeout(MEANWHILE, &mut proposed).await.is_err(), "answered before it was durable");
+    assert_waits_for_flush(&mut proposed, &held).await;
     let meanwhile = service.status();
     assert!(meanwhile.last_log_index > before.last_log_index, "it was appended");
     assert_eq!(meanwhile.committed_index, before.last_log_index, "and not counted");
@@ -169,7 +182,7 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
 
     *held.lock().unwrap() = Some(Vec::new());
     let mut proposed = Box::pin(service.propose(Command::Expire));
-    assert!(tokio::time::timeout(MEANWHILE, &mut proposed).await.is_err());
+    assert_waits_for_flush(&mut proposed, &held).await;
     let full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
     let flushes = held.lock().unwrap().take().unwrap();
     flushes.into_iter().for_each(|done| done(Err(full())));
@@ -207,7 +220,7 @@ async fn what_a_new_leader_has_not_flushed_it_does_not_count() {
     // An entry that the second has in its log, and not on its disk. Both are needed for a majority.
     *held.lock().unwrap() = Some(Vec::new());
     let mut proposed = Box::pin(first_service.propose(Command::Expire));
-    assert!(tokio::time::timeout(MEANWHILE, &mut proposed).await.is_err());
+    assert_waits_for_flush(&mut proposed, &held).await;
     let index = first_service.status().last_log_index;
     eventually(SOON, "the second has it", async || {
         (second_service.status().last_log_index >= index).then_some(())

@@ -9,8 +9,8 @@ use testkit::{eventually, found_within};
 use super::flush_tests::{SOON, a_cluster, identity, listen, member};
 use crate::config::Member;
 
-/// Several elections' time.
-const LONG_ENOUGH: Duration = Duration::from_secs(3);
+/// Longer than an election.
+const LONG_ENOUGH: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
 
 fn two_members() -> Vec<Member> {
     let ports = testkit::free_ports(4);

@@ -17,7 +17,7 @@
 mod commit_hold;
 mod consensus;
 #[cfg(test)]
-mod flush_tests;
+pub(crate) mod flush_tests;
 mod identity;
 mod ids;
 #[cfg(test)]

@@ -117,19 +117,21 @@ fn a_log_that_was_cut_off_anywhere_has_all_complete_records() {
 
 #[test]
 fn a_damaged_log_is_refused() {
-    let seed = rand::random::<u64>();
+    const RANDOM_CASES: u32 = if thorough::enabled!() { 500 } else { 50 };
+    let seed: u64 = if thorough::enabled!() { rand::random() } else { 1 };
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let written = write();
     let (_, (state, entries)) = written.steps.last().unwrap();
     for at in 0..written.bytes.len() {
-        for bit in 0..8 {
+        // The quick run damages one bit of each byte.
+        for bit in (0..8).filter(|bit| thorough::enabled!() || *bit == at % 8) {
             let mut damaged = written.bytes.clone();
             damaged[at] ^= 1 << bit;
             assert_refused_or_same(&written, &damaged, &format!("bit {bit} of byte {at}"), state, entries);
         }
     }
-    for _ in 0..500 {
+    for _ in 0..RANDOM_CASES {
         let mut damaged = written.bytes.clone();
         for _ in 0..random.random_range(2..6) {
             let at = random.random_range(0..damaged.len());

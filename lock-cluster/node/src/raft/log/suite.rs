@@ -2,11 +2,14 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use openraft::StorageError;
 use openraft::impls::{Entry, EntryPayload};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::testing::log::{StoreBuilder, Suite};
+use service_kit::Effect;
+use service_kit::faults::Rule;
 use tempfile::TempDir;
 
 use super::LogStore;
@@ -38,7 +41,8 @@ impl StoreBuilder<C, LogStore<Tokio>, StateMachine<Tokio>, TempDir> for InTempDi
     }
 }
 
-#[tokio::test]
+/// The suite sleeps for a second after each purge, which this store does not need.
+#[tokio::test(start_paused = true)]
 async fn the_store_passes_the_librarys_own_suite() {
     Suite::test_all(InTempDir).await.unwrap();
 }
@@ -148,6 +152,24 @@ async fn a_closed_log_fails_instead_of_pretending() {
     log.close();
     assert!(log.save_vote(&Vote::new(1, 1)).await.is_err());
     assert!(log.append([entry(1, 1, 1)], IOFlushed::noop()).await.is_err());
+}
+
+/// The fault point delays the report of each flush, so only a call that waits for that report takes so long.
+#[tokio::test]
+async fn a_vote_and_a_truncation_wait_for_their_flush() {
+    const DELAY: Duration = Duration::from_millis(100);
+    let (dir, faults) = (tempfile::tempdir().unwrap(), NodeFaults::new(true, &[]));
+    let mut log = LogStore::<Tokio>::new(Box::new(DiskLog::open(dir.path(), faults.clone()).unwrap()));
+    log.blocking_append([entry(1, 1, 1), entry(1, 2, 1)]).await.unwrap();
+    let slow = Rule { effect: Effect::Delay(DELAY), percent: 100.try_into().unwrap(), seed: 0, scope: None };
+    faults.switches().arm("raft.append", slow).unwrap();
+
+    let (began, syncs) = (Instant::now(), log.syncs());
+    log.save_vote(&Vote::new(2, 1)).await.unwrap();
+    assert!(began.elapsed() >= DELAY && log.syncs() == syncs + 1, "the vote is not on the disk");
+    let began = Instant::now();
+    log.truncate_after(Some(at(1, 1))).await.unwrap();
+    assert!(began.elapsed() >= DELAY && log.syncs() == syncs + 2, "the truncation is not on the disk");
 }
 
 #[tokio::test]

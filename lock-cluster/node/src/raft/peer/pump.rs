@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(beat, [(Duration::ZERO, false)]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_peer_that_stops_reading_costs_a_few_hundred_kilobytes_and_is_given_up() {
         const SOCKET_BYTES: usize = 64 << 10;
         const REQUEST_BYTES: usize = 50 << 10;
@@ -264,7 +264,7 @@ mod tests {
         drop(far);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_peer_that_reads_and_never_answers_is_sent_a_window_full_and_given_up() {
         let (near, mut far) = pair(64 << 10).await;
         let reading =

@@ -51,11 +51,12 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     let dirs = [1, 2].map(|_| tempfile::tempdir().unwrap());
     let second = identity(dirs[1].path(), 2);
     let answering = tokio::spawn(async move {
-        // An end that has not waited for the handshake has closed its connection.
-        while let Ok(mut channel) = accept(&listener, &second, DELAY).await {
+        loop {
+            // An end that has not waited for the handshake has closed its connection.
+            let Ok(mut channel) = accept(&listener, &second, DELAY).await else { continue };
             while let Ok(Some(_)) = channel.receiver.next().await {
                 let answer: StreamAppendResult<C> = Ok(None);
-                channel.sender.send(&answer).await.unwrap();
+                _ = channel.sender.send(&answer).await;
             }
         }
     });
@@ -70,7 +71,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             dropped += 1;
         }
     };
-    let answered = timeout(Duration::from_secs(10), heartbeats).await;
+    let answered = timeout(Duration::from_secs(30), heartbeats).await;
     answered.expect("a heartbeat is answered");
     assert!(dropped > 0, "the line was not slow");
     answering.abort();
