@@ -40,7 +40,8 @@ async fn only_an_administrator_breaks_a_lock() {
 async fn a_break_affects_only_the_grant_with_the_given_token() {
     let cluster = Cluster::start(3).await;
     let admin = cluster.admin();
-    let client = cluster.client("a holder", Duration::from_secs(3)).await;
+    // The test waits for a keep-alive, which comes after a third of this time.
+    let client = cluster.client("a holder", Duration::from_secs(6)).await;
     let names = ["gate".to_owned(), "yard".to_owned()];
     let grant = client.acquire(&names, Duration::ZERO).await.expect("granted");
     let waiter = cluster.session().await;

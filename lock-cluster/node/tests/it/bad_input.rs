@@ -32,12 +32,12 @@ async fn a_session_with_a_wrong_ttl_is_refused() {
     let problem =
         cluster.api.lead(Method::PUT, &path, Some(&body)).await.expect_problem(400, "invalid-request");
     assert_eq!(problem["errors"][0]["pointer"], "/label");
+    assert_eq!(cluster.counts().await.0, 0);
     for ttl_ms in [500, 300_000] {
         let path = format!("/v1/sessions/{}", Uuid::new_v4());
         let body = json!({ "ttl_ms": ttl_ms, "label": "x".repeat(128) });
         cluster.api.lead(Method::PUT, &path, Some(&body)).await.expect(201);
     }
-    assert_eq!(cluster.counts().await.0, 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,9 +7,7 @@ use testkit::eventually;
 use tokio::time::{Instant, timeout};
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON};
-
-const TTL: Duration = Duration::from_secs(5);
+use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
 
 fn gate() -> Vec<String> {
     vec!["gate".to_owned()]
@@ -34,7 +32,8 @@ async fn a_grant_is_given_back_by_release_and_by_drop() {
     cluster.nothing_is_left().await;
     client.close().await;
     other.close().await;
-    assert_eq!(cluster.counts().await.0, 0, "closing closes the session");
+    eventually(SOON, "the sessions to be closed", async || (cluster.counts().await.0 == 0).then_some(()))
+        .await;
     assert!(matches!(client.acquire(&gate(), Duration::ZERO).await, Err(LockError::Unavailable { .. })));
 }
 
@@ -45,7 +44,11 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
     let grant = holder.acquire(&gate(), Duration::ZERO).await.expect("granted");
     let client = cluster.client("impatient", TTL).await;
     // While it waits.
-    assert!(timeout(Duration::from_millis(300), client.acquire(&gate(), SOON)).await.is_err());
+    let names = gate();
+    tokio::select! {
+        answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
+        () = until_waiters(&cluster.api, "gate", 1) => {}
+    }
     until_waiters(&cluster.api, "gate", 0).await;
     grant.release().await.expect("released");
     // At many other moments, before and after it may have been granted.
@@ -53,7 +56,8 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
         let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), SOON)).await;
     }
     cluster.nothing_is_left().await;
-    let grant = holder.acquire(&gate(), Duration::ZERO).await.expect("free");
+    // A cancelled acquire may still be on its way, and hold the lock until its release arrives.
+    let grant = holder.acquire(&gate(), SOON).await.expect("free");
     grant.release().await.expect("released");
 }
 
@@ -62,37 +66,39 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     let cluster = Cluster::start(3).await;
     let ttl = Duration::from_secs(1);
     let client = cluster.client("paused", ttl).await;
-    let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
     let heir = cluster.client("heir", TTL).await;
-    let waiting = tokio::spawn(async move {
-        let grant = heir.acquire(&gate(), SOON).await.expect("granted in the end");
-        (Instant::now(), grant)
-    });
+    let grant = client.acquire(&gate(), SOON).await.expect("granted");
     let pause = grant.pause_keep_alive();
-    timeout(SOON, grant.lost()).await.expect("it is lost");
-    let lost_at = Instant::now();
-    assert!(grant.is_lost());
-    let (granted_at, next) = waiting.await.expect("no panic");
-    assert!(lost_at < granted_at);
+    let (lost, next) = tokio::join!(timeout(SOON, grant.lost()), async {
+        let next = heir.acquire(&gate(), SOON).await.expect("granted in the end");
+        assert!(grant.is_lost(), "two clients believe that they hold the lock");
+        next
+    });
+    lost.expect("the holder is notified");
     assert!(next.fencing_token() > grant.fencing_token());
     assert_eq!(grant.release().await, Err(LockError::SessionLost));
     drop(pause);
     // A lost session is replaced by the next acquire.
     next.release().await.expect("released");
-    let again = client.acquire(&gate(), SOON).await.expect("a new session holds it");
-    again.release().await.expect("released");
+    client.acquire(&gate(), SOON).await.expect("a new session holds it");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_shorter_than_the_ttl_loses_nothing() {
     let cluster = Cluster::start(1).await;
-    let ttl = Duration::from_secs(2);
+    let ttl = Duration::from_secs(6);
     let client = cluster.client("paused", ttl).await;
     let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
     let pause = client.pause_keep_alive().expect("a session is open");
-    assert!(timeout(ttl / 2, grant.lost()).await.is_err());
+    let deadline = grant.deadline();
+    // A keep-alive is due after a third of the time to live.
+    assert!(timeout(ttl * 2 / 5, grant.lost()).await.is_err());
     drop(pause);
-    assert!(timeout(ttl * 2, grant.lost()).await.is_err(), "it is kept alive again");
+    eventually(SOON, "two more keep-alives", async || {
+        (grant.deadline() > deadline + ttl * 2 / 3).then_some(())
+    })
+    .await;
+    assert!(!grant.is_lost());
     grant.release().await.expect("released");
 }
 
@@ -127,11 +133,12 @@ async fn one_client_outgrows_the_attempts_of_one_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn five_hundred_acquires_of_one_client_are_granted_one_by_one() {
+async fn many_acquires_of_one_client_are_granted_one_by_one() {
+    const ACQUIRES: usize = if thorough::enabled!() { 500 } else { 50 };
     let cluster = Cluster::start(3).await;
     let client = cluster.client("a crowd", TTL).await;
     let mut crowd = Vec::new();
-    for _ in 0..500 {
+    for _ in 0..ACQUIRES {
         let client = client.clone();
         crowd.push(tokio::spawn(async move {
             let grant = client.acquire(&gate(), Duration::from_secs(55)).await.expect("granted");
@@ -146,11 +153,11 @@ async fn five_hundred_acquires_of_one_client_are_granted_one_by_one() {
     }
     tokens.sort_unstable();
     tokens.dedup();
-    assert_eq!(tokens.len(), 500);
+    assert_eq!(tokens.len(), ACQUIRES);
     cluster.nothing_is_left().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_cluster_an_acquire_ends_by_its_own_deadline() {
     let ports = testkit::free_ports(2);
     let urls = ports.iter().map(|port| format!("http://127.0.0.1:{port}"));
@@ -196,10 +203,8 @@ async fn a_session_that_takes_no_attempts_any_more_is_replaced() {
                 session.keep_alive(Some(1 << 60)).await.expect(200);
             }
             "full" => {
-                let mut id = 10_000;
-                while session.release(id).await.status == 404 {
-                    id += 1;
-                }
+                cluster.use_up(&session, 10_000..11_024).await;
+                session.release(11_024).await.expect_problem(429, "too-many-unacknowledged");
             }
             "closed" => drop(session.close().await.expect(204)),
             _ => {

@@ -5,8 +5,10 @@ use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::join_all;
 use lock_api::AddMember;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
+use lock_core::{AcquireId, Command, SessionId};
 use lock_node::{Member, Secret};
 use reqwest::Method;
 use serde_json::Value;
@@ -14,8 +16,12 @@ use testkit::{LockCluster, eventually};
 
 use crate::api::{Api, Session};
 
-/// Long enough for an election among busy neighbours.
-pub(crate) const SOON: Duration = Duration::from_secs(15);
+/// The deadline for anything that has to happen, also on a busy machine.
+pub(crate) const SOON: Duration = Duration::from_secs(30);
+/// The longest wait for a lock. It is longer than [`SOON`], so a test notices a waiter that stays in the queue.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The time to live of a session that must not expire during a test.
+pub(crate) const TTL: Duration = Duration::from_secs(300);
 /// What administrators of a test cluster say.
 pub(crate) const ADMIN_TOKEN: &str = "let me in";
 
@@ -81,7 +87,7 @@ impl Cluster {
 
     /// A session over plain HTTP, as curl would have it.
     pub(crate) async fn session(&self) -> Session {
-        self.session_with(Duration::from_secs(60)).await
+        self.session_with(TTL).await
     }
 
     pub(crate) async fn session_with(&self, ttl: Duration) -> Session {
@@ -98,6 +104,15 @@ impl Cluster {
         let mut config = ClientConfig::new(self.urls());
         config.token = Some(ADMIN_TOKEN.to_owned());
         ClusterClient::new(config).expect("a client")
+    }
+
+    /// Releases ids that were never acquired, so that the cluster has to remember them. This is much faster than over HTTP.
+    pub(crate) async fn use_up(&self, session: &Session, ids: impl Iterator<Item = u64>) {
+        let (service, session_id) = (self.node(self.leader().await).service(), SessionId::new(session.id));
+        let release = |id| service.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) });
+        for answer in join_all(ids.map(release)).await {
+            answer.expect("an answer");
+        }
     }
 
     /// Arms a fault point of a node.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_grow_and_answers_stay_across_an_election_and_a_restart_of_all() {
@@ -36,14 +36,13 @@ async fn tokens_grow_and_answers_stay_across_an_election_and_a_restart_of_all() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiters_of_a_leader_that_stops_keep_their_place() {
     let mut cluster = Cluster::start(3).await;
-    let ttl = Duration::from_secs(10);
-    let holder = cluster.client("holder", ttl).await;
+    let holder = cluster.client("holder", TTL).await;
     let grant = holder.acquire(&["gate".to_owned()], Duration::ZERO).await.expect("granted");
     let mut waiting = Vec::new();
     for place in 1..=3 {
-        let client = cluster.client(&format!("waiter {place}"), ttl).await;
+        let client = cluster.client(&format!("waiter {place}"), TTL).await;
         waiting.push(tokio::spawn(async move {
-            let grant = client.acquire(&["gate".to_owned()], Duration::from_secs(40)).await.expect("granted");
+            let grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.expect("granted");
             let token = grant.fencing_token();
             grant.release().await.expect("released");
             token
@@ -67,7 +66,7 @@ async fn waiters_of_a_leader_that_stops_keep_their_place() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_quorum_nothing_is_granted_and_with_it_everything_keeps_running() {
     let mut cluster = Cluster::start(3).await;
-    let client = cluster.client("patient", Duration::from_secs(30)).await;
+    let client = cluster.client("patient", TTL).await;
     let grant = client.acquire(&["gate".to_owned()], Duration::ZERO).await.expect("granted");
     let survivor = cluster.leader().await;
     for at in (0..3).filter(|at| *at != survivor) {
@@ -128,8 +127,9 @@ async fn a_lone_node_is_its_own_majority_for_as_long_as_it_lives() {
     holder.granted(1, &["gate"], 0).await;
     let other = cluster.session().await;
     let url = cluster.url(0);
-    let (path, wait) = (format!("{url}{}/acquisitions", other.path()), 5_000);
-    // Not asked again when the outcome is unknown; and the wait is several elections' time.
+    let path = format!("{url}{}/acquisitions", other.path());
+    // A leader without a majority ends its waits after two seconds. `once` does not retry if that happens.
+    let wait = if thorough::enabled!() { 5_000 } else { 3_000 };
     let body = Session::acquire_body(1, &["gate"], wait);
     let ask = cluster.api.once(reqwest::Method::POST, &path, Some(&body));
     ask.await.expect("an answer").expect_problem(503, "lock-wait-timeout");
@@ -141,12 +141,11 @@ async fn a_lone_node_is_its_own_majority_for_as_long_as_it_lives() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
     let cluster = Cluster::start(3).await;
-    let ttl = Duration::from_secs(10);
-    let holder = cluster.client("holder", ttl).await;
+    let holder = cluster.client("holder", TTL).await;
     let grant = holder.acquire(&["gate".to_owned()], Duration::ZERO).await.expect("granted");
-    let client = cluster.client("waiter", ttl).await;
+    let client = cluster.client("waiter", TTL).await;
     let waiting = tokio::spawn(async move {
-        let grant = client.acquire(&["gate".to_owned()], Duration::from_secs(40)).await.expect("granted");
+        let grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.expect("granted");
         grant.fencing_token()
     });
     until_waiters(&cluster.api, "gate", 1).await;
@@ -167,7 +166,7 @@ async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_replies_are_asked_for_again_and_nothing_is_granted_twice() {
     let cluster = Cluster::start(3).await;
-    let client = cluster.client("in doubt", Duration::from_secs(20)).await;
+    let client = cluster.client("in doubt", TTL).await;
     // Half of the log entries lose their answers, on every node.
     for at in 0..3 {
         cluster

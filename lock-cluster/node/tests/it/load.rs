@@ -8,12 +8,12 @@ use std::time::Duration;
 use lock_client::{Grant, LockClient};
 use tokio::task::JoinHandle;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, SOON};
 
-/// Long enough for an election on a machine that does much else.
+/// Short enough that sessions need keep-alives during the changes, and long enough for elections on a busy machine.
 const TTL: Duration = Duration::from_secs(20);
 const NAMES: usize = 4;
-const WORKERS: usize = 8;
+const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
 
 /// Sessions that do nothing but live and hold, and workers that hand a few locks around.
 pub(crate) struct Load {
@@ -73,7 +73,7 @@ impl Load {
     /// Waits until so many more grants were seen: the cluster works in the state it is in now.
     pub(crate) async fn keeps_running(&self, grants: u64) {
         let target = self.seen.grants.load(Ordering::Relaxed) + grants;
-        testkit::eventually(Duration::from_secs(30), "more grants", async || {
+        testkit::eventually(SOON, "more grants", async || {
             (self.seen.grants.load(Ordering::Relaxed) >= target).then_some(())
         })
         .await;

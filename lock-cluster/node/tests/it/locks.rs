@@ -1,7 +1,6 @@
 //! Acquire, wait and release.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::json;
@@ -9,7 +8,7 @@ use testkit::eventually;
 use tokio::sync::Mutex;
 
 use crate::api::{Session, until_waiters};
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{Cluster, SOON, TTL};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_free_lock_is_granted_at_once_and_shown_with_its_holder() {
@@ -134,11 +133,11 @@ async fn several_names_in_opposite_orders_never_deadlock() {
     let cluster = Cluster::start(3).await;
     let mut buyers = Vec::new();
     for number in 0..40 {
-        let client = cluster.client("a buyer", Duration::from_secs(10)).await;
+        let client = cluster.client("a buyer", TTL).await;
         let (a, b) = ("event/a".to_owned(), "event/b".to_owned());
         let names = if number % 2 == 0 { [a, b] } else { [b, a] };
         buyers.push(tokio::spawn(async move {
-            let grant = client.acquire(&names, Duration::from_secs(30)).await.expect("granted in the end");
+            let grant = client.acquire(&names, SOON).await.expect("granted in the end");
             assert_eq!(grant.names(), names);
             let token = grant.fencing_token();
             grant.release().await.expect("released");

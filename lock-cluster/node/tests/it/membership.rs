@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use lock_api::ClusterStatus;
+use lock_api::{ClusterStatus, Reason};
 use lock_client::LockError;
 use testkit::eventually;
 
 use crate::cluster::{Cluster, SOON};
 use crate::load::Load;
 
-const SESSIONS: usize = 50;
+const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
 /// Grants between two changes: enough to know that each state of the cluster works.
-const A_WHILE: u64 = 50;
+const A_WHILE: u64 = if thorough::enabled!() { 50 } else { 10 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothing_twice() {
@@ -58,6 +58,8 @@ async fn one_three_five_three_members_under_load_lose_no_session_and_grant_nothi
     cluster.nothing_is_left().await;
 }
 
+/// `cluster_tests::disks` tests the same without load.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_once_it_was_removed() {
     let mut cluster = Cluster::start(3).await;
@@ -93,6 +95,8 @@ async fn an_emptied_disk_is_turned_away_under_load_and_comes_back_under_its_id_o
     cluster.nothing_is_left().await;
 }
 
+/// `failover.rs` tests restarts without load.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice() {
     let mut cluster = Cluster::start(3).await;
@@ -144,16 +148,19 @@ async fn silent(cluster: &Cluster, at: usize) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_that_would_stop_the_cluster_is_refused() {
-    let mut cluster = Cluster::start_with_guests(3, 1).await;
-    let refused = |answer: Result<ClusterStatus, LockError>, expected: &str| match answer {
+#[track_caller]
+fn refused(answer: Result<ClusterStatus, LockError>, expected: &str) -> String {
+    match answer {
         Err(LockError::Invalid { slug, detail }) if slug == expected => detail,
         other => panic!("{expected} was expected, not {other:?}"),
-    };
-    let unknown = cluster.admin().promote_member(9).await;
-    assert!(refused(unknown, "membership-refused").contains("add it first"));
+    }
+}
 
+/// `cluster_tests::changes` tests the same for a member that has only just died.
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_that_would_stop_the_cluster_is_refused() {
+    let mut cluster = Cluster::start(3).await;
     // One of three members is dead. The dead one can be removed, but not one of the other two: the cluster would stop.
     let dead = cluster.follower().await;
     cluster.stop(dead).await;
@@ -163,27 +170,38 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
     assert!(detail.contains("would stop"), "{detail}");
     cluster.admin().remove_member(dead as u64 + 1).await.expect("the dead one can go");
     assert_eq!(cluster.voters().await.len(), 2);
+}
 
-    // A learner that has just died is not made a voter, either.
-    cluster.join(3, false).await;
-    let leader = cluster.node(cluster.leader().await).service().clone();
+/// On one thread, because only there can the clock be moved forward.
+#[tokio::test]
+async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
+    let mut cluster = Cluster::start_with_guests(1, 1).await;
+    let unknown = cluster.admin().promote_member(9).await;
+    assert!(refused(unknown, "membership-refused").contains("add it first"));
+
+    cluster.join(1, false).await;
+    let leader = cluster.node(0).service().clone();
     eventually(SOON, "the learner to answer the leader", async || {
-        let replication = leader.status().replication;
-        let learner = replication.iter().find(|member| member.id == 4)?;
-        learner.silent_ms.and(learner.matched_index)
+        let status = leader.status();
+        let learner = status.replication.iter().find(|member| member.id == 2)?;
+        let is_recorded = status.members.iter().all(|member| member.disk_recorded);
+        learner.silent_ms.and(learner.matched_index).filter(|_| is_recorded)
     })
     .await;
-    cluster.stop(3).await;
-    tokio::time::timeout(Duration::from_secs(40), async {
-        let absent = cluster.admin().promote_member(4).await;
-        assert!(refused(absent, "membership-refused").contains("does not answer"));
-    })
-    .await
-    .expect("refused in time");
+    cluster.stop(1).await;
+    // The leader waits 15 seconds for the learner.
+    let (absent, ()) = tokio::join!(biased; leader.promote(2), async {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(16)).await;
+        tokio::time::resume();
+    });
+    let absent = absent.expect_err("the learner has just died");
+    assert!(
+        absent.reason == Reason::MembershipRefused && absent.detail.contains("does not answer"),
+        "{absent}"
+    );
 
-    // And what is there already stays what it is.
-    cluster.admin().remove_member(4).await.expect("a learner goes, too");
-    cluster.admin().remove_member(4).await.expect("removing it again succeeds");
-    let lone = Cluster::start(1).await;
-    refused(lone.admin().remove_member(1).await, "last-member");
+    cluster.admin().remove_member(2).await.expect("a learner can be removed");
+    cluster.admin().remove_member(2).await.expect("removing it again succeeds");
+    refused(cluster.admin().remove_member(1).await, "last-member");
 }

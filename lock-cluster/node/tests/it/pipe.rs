@@ -2,6 +2,8 @@
 //!
 //! A long file, because all of it is said with the raw client at its top, which no other file should need.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 use lock_api::frame::{FrameReader, decode, put};
 use lock_api::{Acquire, Answer, Call, Done, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response};
@@ -296,6 +298,8 @@ async fn one_acquire_too_many_is_told_to_come_back_and_sessions_are_kept_alive()
     assert!(answered.answer.is_ok(), "{answered:?}");
 }
 
+/// Waits for a real deadline. `WriteDeadline` and `http::pipe::connection` test the rules with a paused clock.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_does_not_read_is_not_read_from_and_then_hung_up_on() {
     let cluster = Cluster::start(1).await;
@@ -308,7 +312,7 @@ async fn a_client_that_does_not_read_is_not_read_from_and_then_hung_up_on() {
     let pings = vec![0; 64 << 10];
     let mut bytes = 0_usize;
     // Only the time without progress counts. Without the node's deadline, the kernel closes the connection after 30 s.
-    while timeout(SOON, pipe.raw(&pings)).await.expect("it hangs up").is_ok() {
+    while timeout(Duration::from_secs(25), pipe.raw(&pings)).await.expect("it hangs up").is_ok() {
         bytes += pings.len();
         assert!(bytes < 256 << 20, "a node takes in without end what it cannot answer");
     }

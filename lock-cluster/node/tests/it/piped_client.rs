@@ -8,10 +8,8 @@ use testkit::eventually;
 use tokio::time::timeout;
 
 use crate::api::until_waiters;
-use crate::cluster::{Cluster, SOON};
+use crate::cluster::{Cluster, SOON, TTL, WAIT_MAX};
 use crate::proxy::Proxy;
-
-const TTL: Duration = Duration::from_secs(20);
 
 fn gate() -> Vec<String> {
     vec!["gate".to_owned()]
@@ -67,8 +65,11 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
     let cluster = Cluster::start(1).await;
     let client = client(cluster.url(0)).await;
     let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    let impatient = timeout(Duration::from_millis(300), client.acquire(&gate(), SOON)).await;
-    assert!(impatient.is_err(), "it waits");
+    let names = gate();
+    tokio::select! {
+        answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
+        () = until_waiters(&cluster.api, "gate", 1) => {}
+    }
     until_waiters(&cluster.api, "gate", 0).await;
     assert!(!grant.is_lost());
     grant.release().await.expect("released");
@@ -91,7 +92,7 @@ async fn a_lost_answer_is_found_again_under_the_same_id() {
     proxy.mute(true);
     let asking = tokio::spawn({
         let client = client.clone();
-        async move { client.acquire(&gate(), Duration::from_secs(10)).await }
+        async move { client.acquire(&gate(), SOON).await }
     });
     let token = holders_token(&cluster).await;
     assert!(!asking.is_finished());
@@ -110,7 +111,7 @@ async fn an_outcome_that_the_node_does_not_know_is_asked_for_again() {
     let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
     first.release().await.expect("released");
     cluster.arm(0, "lock.after-commit", json!({ "effect": "drop-reply" })).await;
-    let asking = tokio::spawn(async move { client.acquire(&gate(), Duration::from_secs(10)).await });
+    let asking = tokio::spawn(async move { client.acquire(&gate(), SOON).await });
     let token = holders_token(&cluster).await;
     cluster.disarm(0, "lock.after-commit").await;
     let grant = asking.await.expect("no panic").expect("granted");
@@ -126,12 +127,13 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
     let client = client(proxy.url()).await;
     let waiting = tokio::spawn({
         let client = client.clone();
-        async move { client.acquire(&gate(), Duration::from_secs(40)).await }
+        async move { client.acquire(&gate(), WAIT_MAX).await }
     });
     until_waiters(&cluster.api, "gate", 1).await;
-    for pipes in 2..=4 {
+    for _ in 0..3 {
+        let before = proxy.accepted();
         proxy.cut();
-        eventually(SOON, "a new pipe", async || (proxy.accepted() == pipes).then_some(())).await;
+        eventually(SOON, "a new pipe", async || (proxy.accepted() > before).then_some(())).await;
         // The place of the broken one is given up, and taken again.
         until_waiters(&cluster.api, "gate", 1).await;
     }
@@ -141,10 +143,11 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
     cluster.nothing_is_left().await;
 }
 
+/// The client retries for four seconds before it reports this.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_without_pipes_is_reported_by_its_url() {
-    let cluster = Cluster::start(1).await;
-    let proxy = Proxy::to(&cluster.url(0)).await;
+    let proxy = Proxy::to(&format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])).await;
     proxy.speak_no_pipe();
     let refused = client(proxy.url()).await.acquire(&gate(), Duration::ZERO).await;
     let Err(LockError::Unavailable { detail }) = &refused else { panic!("{refused:?}") };

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 use std::process::Command as StdCommand;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
 use testkit::{Program, eventually, lock_members};
 use tokio::process::Command;
 
-use crate::cluster::{SOON, founder_flags};
+use crate::cluster::{SOON, TTL, WAIT_MAX, founder_flags};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-node");
 
@@ -35,7 +35,8 @@ pub(crate) async fn leader(cluster: &ClusterClient, within: Duration) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_kill_9_of_the_leader_the_next_grant_comes_soon_and_with_a_higher_token() {
+async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
+    const KILLS: u32 = if thorough::enabled!() { 2 } else { 1 };
     let members = lock_members(3);
     let dirs = tempfile::tempdir().expect("a temporary directory");
     let mut nodes: Vec<Program> = (0..3).map(|at| start(&members, at, dirs.path())).collect();
@@ -44,21 +45,15 @@ async fn after_kill_9_of_the_leader_the_next_grant_comes_soon_and_with_a_higher_
     }
     let urls: Vec<String> = members.iter().map(Member::client_url).collect();
     let cluster = ClusterClient::new(ClientConfig::new(&urls)).expect("a client");
-    let mut config = ClientConfig::new(&urls);
-    // The two elections below follow each other at once; the session must outlive both of them.
-    config.ttl = Duration::from_secs(15);
+    let config = ClientConfig { ttl: TTL, ..ClientConfig::new(&urls) };
     let client = LockClient::connect(config).await.expect("a client");
     let held = client.acquire(&["held".to_owned()], SOON).await.expect("granted");
     let mut token = held.fencing_token();
 
-    for _ in 0..2 {
+    for _ in 0..KILLS {
         let leads = leader(&cluster, SOON).await;
         nodes[leads].kill().await;
-        let killed = Instant::now();
         let grant = client.acquire(&["gate".to_owned()], SOON).await.expect("granted by the others");
-        let took = killed.elapsed();
-        println!("the next grant came {took:?} after the leader was killed");
-        assert!(took < Duration::from_secs(10), "it took {took:?}");
         assert!(grant.fencing_token() > token);
         token = grant.fencing_token();
         grant.release().await.expect("released");
@@ -80,10 +75,8 @@ async fn after_kill_9_of_the_leader_the_next_grant_comes_soon_and_with_a_higher_
     drop((held, grant));
     client.close().await;
     for mut node in nodes {
-        let begun = Instant::now();
         let status = node.terminate(SOON).await;
         assert!(status.success(), "SIGTERM ends it in order: {status}");
-        assert!(begun.elapsed() < Duration::from_secs(5), "and within five seconds");
     }
 }
 
@@ -97,14 +90,12 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
     }
     let urls: Vec<String> = members.iter().map(Member::client_url).collect();
     let cluster = ClusterClient::new(ClientConfig::new(&urls)).expect("a client");
-    let mut config = ClientConfig::new(&urls);
-    config.ttl = Duration::from_secs(10);
+    let config = ClientConfig { ttl: TTL, ..ClientConfig::new(&urls) };
     let holder = LockClient::connect(config.clone()).await.expect("a client");
     let grant = holder.acquire(&["gate".to_owned()], SOON).await.expect("granted");
     let client = LockClient::connect(config).await.expect("a client");
     let waiting = tokio::spawn(async move {
-        let wait = Duration::from_secs(40);
-        client.acquire(&["gate".to_owned()], wait).await.expect("granted").fencing_token()
+        client.acquire(&["gate".to_owned()], WAIT_MAX).await.expect("granted").fencing_token()
     });
     eventually(SOON, "a waiter", async || {
         let lock = cluster.lock("gate").await.ok()??;

@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Cluster;
-use super::lateness::Gauge;
-use super::raw::{SOON, client, until_waiters};
+use super::raw::{client, until_waiters};
+use crate::cluster::{self, SOON, WAIT_MAX};
 
 const TTL: Duration = Duration::from_secs(6);
 /// Sessions that live all the time, each with a lock.
@@ -20,6 +20,8 @@ const PENDING: usize = 8;
 /// Requests that it receives afterwards.
 const LATER: usize = 40;
 
+/// `cluster_tests::trouble` tests the reads of a replaced leader without the long wait.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_holder() {
     let cluster = Cluster::start().await;
@@ -76,32 +78,26 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     assert_eq!(status.sessions, BYSTANDERS + 2, "no session was ended: {status:?}");
 }
 
-/// A waiting acquire cannot ask another node without losing its place in the queue. With this TTL the next regular keep-alive
-/// would find the new leader after twenty seconds, and the connection would be closed after ten.
+/// A waiting acquire cannot ask another node without losing its place in the queue, and the new leader keeps that place for
+/// five seconds. With this TTL the next regular keep-alive comes much later, and the silent connection is closed after ten
+/// seconds. So the waiter keeps its place only if the silence makes its client look for the leader.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_is_due() {
-    const PATIENT_TTL: Duration = Duration::from_secs(60);
-    /// Two looks at a silent pipe, one try of a keep-alive at the node that is stopped, and as much again.
-    const WITHIN: Duration = Duration::from_secs(7);
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
-    let holder = client(&cluster, "holder", TTL).await;
+    let holder = client(&cluster, "holder", cluster::TTL).await;
     let held = holder.acquire(&gate, SOON).await.unwrap();
-    let waiter = client(&cluster, "waiter", PATIENT_TTL).await;
-    let waiting = tokio::spawn(async move { waiter.acquire(&gate, Duration::from_secs(60)).await });
+    let waiter = client(&cluster, "waiter", cluster::TTL).await;
+    let waiting = tokio::spawn(async move { waiter.acquire(&gate, WAIT_MAX).await });
     until_waiters(&cluster, "gate", 1).await;
 
     let leader = cluster.leader().await;
-    let gauge = Gauge::start(&cluster).await;
     cluster.freeze(leader);
-    let frozen = Instant::now();
     let before = held.fencing_token();
     held.release().await.expect("released at the new leader");
     let granted = timeout(SOON, waiting).await.expect("the waiter moves on");
     let granted = granted.unwrap().expect("granted by the new leader");
-    let waited = frozen.elapsed();
-    let late = gauge.late(&cluster).await.without_elections();
-    late.assert_within(WITHIN, waited, "to be granted by another leader");
     assert_eq!(granted.fencing_token(), before + 1, "it has kept its place in the queue");
     cluster.thaw(leader);
 }

@@ -21,7 +21,8 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::Cluster;
-use super::raw::{SOON, client};
+use super::raw::client;
+use crate::cluster::{SOON, TTL};
 
 const MIB: u64 = 1 << 20;
 /// Bytes of names in the log after which these caches are full.
@@ -74,7 +75,7 @@ fn resident_bytes(process: u32) -> u64 {
 /// Three nodes that have everything in memory that they keep on purpose, and a client that loads them.
 async fn loaded() -> (Cluster, LockClient) {
     let cluster = Cluster::start().await;
-    let client = client(&cluster, "load", SOON).await;
+    let client = client(&cluster, "load", TTL).await;
     load(&client, KEPT_BYTES).await;
     (cluster, client)
 }
@@ -104,6 +105,7 @@ async fn assert_none_grows(
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_frozen_follower_does_not_use_the_memory_of_others_and_catches_up() {
@@ -156,6 +158,7 @@ async fn ask_and_never_read(url: String) -> u64 {
     said
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {

@@ -3,14 +3,14 @@
 //! The simulation (`lock-sim`) tests the protocol under random faults. These tests cover what it replaces with models:
 //! signals, sockets, memory and the system's clocks. Each protects one promise.
 //!
-//! Bounds of seconds are asserted as they are promised, plus the delays of the machine itself: see `lateness`.
+//! No test here limits how long something takes, so they can run beside any other test. The promised times are checked on
+//! virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
 
 #![allow(clippy::unwrap_used)]
 
 mod client_death;
 mod elections;
 mod frozen_leader;
-mod lateness;
 mod memory;
 mod raw;
 mod waiting;
@@ -20,7 +20,6 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use lock_api::{ClusterStatus, Role};
 use lock_client::{ClientConfig, ClusterClient};
@@ -30,12 +29,9 @@ use tempfile::TempDir;
 use testkit::{eventually, lock_members};
 use tokio::process::{Child, Command};
 
-use crate::cluster::founder_flags;
-use raw::SOON;
+use crate::cluster::{SOON, founder_flags};
 
 const ADMIN_TOKEN: &str = "let me in";
-/// A node that does not answer within this is frozen.
-const ANSWER_MAX: Duration = Duration::from_millis(700);
 
 /// Three `lock-node` processes, numbered from 0; node 0 has the id 1.
 pub(crate) struct Cluster {
@@ -53,7 +49,7 @@ impl Cluster {
 
     /// Starts each node with the environment variables that `environment` returns for it.
     async fn start_with(environment: impl Fn(usize) -> Vec<(String, String)>) -> Self {
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_MAX).build().unwrap();
+        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut cluster =
             Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
@@ -139,6 +135,12 @@ impl Cluster {
         let url = format!("{}/v1/faults/{point}", self.url(at));
         let rule = json!({ "effect": effect, "percent": 100, "seed": 0 });
         let answer = self.http.put(url).bearer_auth(ADMIN_TOKEN).json(&rule).send().await.unwrap();
+        assert!(answer.status().is_success(), "{answer:?}");
+    }
+
+    async fn disarm(&self, at: usize, point: &str) {
+        let url = format!("{}/v1/faults/{point}", self.url(at));
+        let answer = self.http.delete(url).bearer_auth(ADMIN_TOKEN).send().await.unwrap();
         assert!(answer.status().is_success(), "{answer:?}");
     }
 

@@ -10,11 +10,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Cluster;
-
-/// How long a dead session may live after its TTL.
-pub(crate) const EXPIRY: Duration = Duration::from_secs(1);
-/// Longer than anything here takes.
-pub(crate) const SOON: Duration = Duration::from_secs(20);
+use crate::cluster::SOON;
 
 /// A session that is opened and never kept alive.
 #[derive(Clone)]

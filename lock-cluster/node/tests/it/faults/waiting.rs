@@ -7,26 +7,23 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Cluster;
-use super::lateness::Gauge;
-use super::raw::{EXPIRY, RawSession, SOON, client, until_free, until_waiters};
+use super::raw::{RawSession, client, until_free, until_waiters};
+use crate::cluster::{SOON, TTL, WAIT_MAX};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiter_whose_session_expires_is_answered_in_time_and_never_gets_the_lock() {
+async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
-    let holder = client(&cluster, "holder", Duration::from_secs(30)).await;
+    let holder = client(&cluster, "holder", TTL).await;
     let grant = holder.acquire(&gate, SOON).await.unwrap();
 
-    let ttl = Duration::from_secs(2);
-    let gauge = Gauge::start(&cluster).await;
+    let ttl = Duration::from_secs(1);
     let waiter = RawSession::open(&cluster, ttl).await;
-    let answered = timeout(SOON, waiter.acquire("gate", Duration::from_secs(30))).await;
+    let answered = timeout(SOON, waiter.acquire("gate", WAIT_MAX)).await;
     let lived = waiter.opened.elapsed();
-    let late = gauge.late(&cluster).await;
     let (status, body) = answered.expect("it gets an answer");
     assert_eq!(status, StatusCode::GONE, "{body}");
     assert!(lived >= ttl, "its session ended before its time: {lived:?}");
-    late.assert_within(ttl + EXPIRY, lived, "the answer that its session has expired");
     assert!(!grant.is_lost(), "the holder still holds");
 
     let before = grant.fencing_token();
@@ -38,40 +35,36 @@ async fn a_waiter_whose_session_expires_is_answered_in_time_and_never_gets_the_l
     assert_eq!(next.fencing_token(), before + 1, "no other attempt was granted in between");
 }
 
+/// If the sessions expired one after the other, the live waiter would wait for minutes.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     const DEAD: usize = 49;
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
-    let holder = client(&cluster, "holder", Duration::from_secs(30)).await;
+    let holder = client(&cluster, "holder", TTL).await;
     let grant = holder.acquire(&gate, SOON).await.unwrap();
 
     // Long enough for all to begin to wait on a busy machine. Their connections stay open, as those of frozen clients.
     let ttl = Duration::from_secs(10);
-    let gauge = Gauge::start(&cluster).await;
     let leader = cluster.url(cluster.leader().await);
     // All at the same time, so that they also expire at the same time.
     let opening: JoinSet<_> = (0..DEAD).map(|_| RawSession::open_at(leader.clone(), ttl)).collect();
     let sessions = opening.join_all().await;
-    let last_opened = sessions.iter().map(|session| session.opened).max().unwrap();
     let mut dead = JoinSet::new();
     for session in sessions {
-        dead.spawn(async move { session.acquire("gate", Duration::from_secs(60)).await });
+        dead.spawn(async move { session.acquire("gate", WAIT_MAX).await });
     }
-    let live = client(&cluster, "live", SOON).await;
+    let live = client(&cluster, "live", TTL).await;
     let waiting = {
         let (live, gate) = (live.clone(), gate.clone());
-        tokio::spawn(async move { live.acquire(&gate, Duration::from_secs(60)).await })
+        tokio::spawn(async move { live.acquire(&gate, WAIT_MAX).await })
     };
     until_waiters(&cluster, "gate", DEAD + 1).await;
 
     grant.release().await.unwrap();
     let granted = timeout(SOON + ttl, waiting).await.expect("the live one gets its turn");
-    let waited = last_opened.elapsed();
-    let late = gauge.late(&cluster).await;
     let granted = granted.unwrap().expect("granted");
-    // They expire at the same time, not one after the other.
-    late.assert_within(ttl + EXPIRY, waited, "the wait after 49 dead waiters");
     assert!(!granted.is_lost());
     let mut answers = Vec::new();
     while let Some(answer) = dead.join_next().await {

@@ -7,10 +7,13 @@ use std::time::Duration;
 use testkit::WallClock;
 
 use super::Cluster;
-use super::raw::{RawSession, SOON, client, until_free};
+use super::raw::{RawSession, client, until_free};
+use crate::cluster::SOON;
 
 const TTL: Duration = Duration::from_secs(3);
 
+/// The simulation's `no_wall_clock_is_read` checks the same in the source code.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_one() {
     let dir = tempfile::tempdir().unwrap();

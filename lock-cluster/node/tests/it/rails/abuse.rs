@@ -13,7 +13,8 @@ use super::{Fleet, SOON};
 
 /// As many bytes as the first message of a member has.
 const HANDSHAKE_BYTES: usize = 48;
-const CROWD: usize = 10_000;
+/// More connections than a port keeps open.
+const CROWD: usize = if thorough::enabled!() { 10_000 } else { 1_000 };
 /// The open files of a node whose connection slots shall run out: a port has a quarter of them.
 const FEW_FILES: u64 = 1_024;
 
@@ -88,7 +89,7 @@ async fn strangers_are_disconnected_from_the_peer_port() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-async fn ten_thousand_silent_connections_keep_no_member_out() {
+async fn a_crowd_of_silent_connections_keeps_no_member_out() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let leader = fleet.leader().await;
@@ -109,7 +110,7 @@ async fn ten_thousand_silent_connections_keep_no_member_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-async fn ten_thousand_idle_connections_make_room_for_requests() {
+async fn a_crowd_of_idle_connections_makes_room_for_requests() {
     let mut fleet = Fleet::new();
     fleet.open_files_max = Some(FEW_FILES);
     fleet.start_all().await;
@@ -169,6 +170,8 @@ async fn trickle(addr: String, start: String, byte: &'static [u8]) {
     }
 }
 
+/// Waits for the ten seconds that a body may take.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_arrive_too_slowly_are_closed() {
     let mut fleet = Fleet::new();

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::StreamExt as _;
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -30,42 +31,45 @@ async fn acquire_until_the_end(
     let api = Api::new(urls.clone());
     let path = format!("{}/acquisitions", session.path());
     let mut acknowledged = Acknowledged::new();
-    let mut failures = 0;
     let mut acquire_id = from;
-    while failures < 20 {
+    let mut granted_at = Instant::now();
+    loop {
         let body = Session::acquire_body(acquire_id, &[&format!("{who}/{acquire_id}")], 0);
-        let mut granted = None;
+        let (mut granted, mut gone) = (None, 0);
         for url in &urls {
-            let url = format!("{url}{path}");
-            let asking = api.once(Method::POST, &url, Some(&body));
-            if let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), asking).await
-                && reply.status == 201
-            {
-                granted = reply.body["fencing_token"].as_u64();
-                break;
+            match api.once(Method::POST, &format!("{url}{path}"), Some(&body)).await {
+                Ok(reply) if reply.status == 201 => {
+                    granted = reply.body["fencing_token"].as_u64();
+                    break;
+                }
+                Err(error) if error.is_connect() => gone += 1,
+                // The node does not lead, or has just stopped.
+                Ok(_) | Err(_) => {}
             }
         }
-        match granted {
-            Some(token) => {
-                acknowledged.insert((who, acquire_id), token);
-                grants.fetch_add(1, Ordering::Relaxed);
-                acquire_id += 1;
-                failures = 0;
-            }
-            None => failures += 1,
+        if let Some(token) = granted {
+            acknowledged.insert((who, acquire_id), token);
+            grants.fetch_add(1, Ordering::Relaxed);
+            acquire_id += 1;
+            granted_at = Instant::now();
+        } else if gone == urls.len() {
+            return acknowledged;
+        } else {
+            assert!(granted_at.elapsed() < SOON, "the nodes run, and grant nothing");
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
-    acknowledged
 }
 
 impl Fleet {
-    /// Starts a node whose files cannot grow beyond 64 KiB. Further writes fail, as on a full disk.
+    /// Starts a node whose files cannot grow beyond a few blocks of 512 bytes. Further writes fail, as on a full disk.
     fn start_without_room(&mut self, at: usize) {
+        const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
         let roomy = self.command(at, &[]);
         let roomy = roomy.as_std();
         let mut tight = Command::new("sh");
         tight
-            .args(["-c", "trap '' XFSZ; ulimit -f 128; exec \"$0\" \"$@\""])
+            .args(["-c", &format!("trap '' XFSZ; ulimit -f {BLOCKS}; exec \"$0\" \"$@\"")])
             .arg(roomy.get_program())
             .args(roomy.get_args())
             .envs(roomy.get_envs().filter_map(|(name, value)| Some((name, value?))))
@@ -154,15 +158,17 @@ async fn until_the_end(fleet: &Fleet, sessions: &[Session]) -> Acknowledged {
 
 /// The same id gets the same token, for every grant that was ever acknowledged.
 async fn assert_kept(sessions: &[Session], acknowledged: &Acknowledged) {
-    for ((who, acquire_id), token) in acknowledged {
+    let check = async |((who, acquire_id), token): (&(usize, u64), &u64)| {
         let name = format!("{who}/{acquire_id}");
         let again = sessions[*who].granted(*acquire_id, &[&name], 0).await;
         assert_eq!(again, *token, "{name} was acknowledged with another token");
-    }
+    };
+    futures::stream::iter(acknowledged).map(check).buffer_unordered(32).collect().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
+    const ROUNDS: u64 = if thorough::enabled!() { 5 } else { 2 };
     let seed = rand::random::<u64>();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
@@ -171,7 +177,7 @@ async fn what_was_acknowledged_survives_kill_9_of_all_nodes_again_and_again() {
     let api = Api::new(fleet.urls());
     let sessions = sessions(&api, 8).await;
     let mut acknowledged = Acknowledged::new();
-    for round in 0..5 {
+    for round in 0..ROUNDS {
         let grants = Arc::new(AtomicUsize::new(0));
         let working: Vec<_> = sessions
             .iter()
@@ -223,6 +229,7 @@ async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing(
 }
 
 /// A really full disk. A limit on the size of files gives another error, and only at the end of a file.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_room() {
     let mut fleet = Fleet::of(1);
@@ -263,7 +270,7 @@ async fn a_cluster_goes_on_when_the_disk_of_one_member_is_full() {
         let grant = client.acquire(&["gate".to_owned()], SOON).await;
         grant.expect("granted, although a node stops").release().await.expect("released");
         granted += 1;
-        assert!(granted < 10_000, "64 KiB are more than thought");
+        assert!(granted < 10_000, "the disk does not become full");
     }
     client.close().await;
     fleet.says(&[2], "File too large").await;

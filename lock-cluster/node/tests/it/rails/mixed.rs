@@ -5,6 +5,8 @@ use lock_client::{ClusterClient, LockError};
 
 use super::{ADMIN_TOKEN, Fleet};
 
+/// The leader waits 15 seconds for the stranger. `raft::peer::hello` tests the refusal itself.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_another_cluster_is_not_taken_in_and_both_say_why() {
     let (mut ours, mut theirs) = (Fleet::of(1), Fleet::of(1));

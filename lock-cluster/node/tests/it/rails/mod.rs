@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use testkit::{eventually, lock_members};
 use tokio::process::{Child, Command};
 
-use crate::cluster::founder_flags;
+use crate::cluster::{TTL, founder_flags};
 
 /// Longer than anything here takes: three programs and thousands of connections share a machine with other tests.
 const SOON: Duration = Duration::from_secs(40);
@@ -162,7 +162,7 @@ impl Fleet {
 
     fn client_config(&self, token: Option<&str>) -> ClientConfig {
         let mut config = ClientConfig::new(self.urls());
-        config.ttl = Duration::from_secs(20);
+        config.ttl = TTL;
         config.token = token.map(str::to_owned);
         config
     }
