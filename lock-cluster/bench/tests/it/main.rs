@@ -37,12 +37,13 @@ async fn finished(mut command: Command) -> (Output, String) {
     (output, String::from_utf8_lossy(&text).into_owned())
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_small_comparison_measures_every_point_on_both_clusters() {
     let _machine = MACHINE.lock().await;
     let dir = tempfile::tempdir().expect("a temporary folder");
     let mut command = lock_bench(dir.path());
-    command.args(["--rounds", "1", "--clients", "1,3", "--waiters", "3", "--measure-ms", "400"]);
+    command.args(["--rounds", "1", "--clients", "1,3", "--waiters", "3", "--measure-ms", "1000"]);
     command.args(["--failovers", "1"]);
     let (output, text) = finished(command).await;
     assert!(output.status.success(), "{text}");

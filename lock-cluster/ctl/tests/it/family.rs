@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::time::Duration;
 
+use futures::future::join_all;
 use lock_client::{ClientConfig, LockClient, LockError};
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
@@ -13,13 +14,15 @@ use testkit::eventually;
 use tokio::process::Child;
 use tokio::time::timeout;
 
-use crate::{SOON, Shell, is_alive};
+use crate::{SOON, Shell, TTL_LONG, is_alive};
 
+/// For a session that has to live while its job starts, and whose time to live the test waits for.
+const TTL: &str = "4s";
 /// Starts a child that ignores SIGTERM, has its own session, and has lost its parent. Then waits for a line.
 const WITH_DAEMON: &str =
-    "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 30' &); read line";
+    "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 60' &); read line";
 
-/// `lockctl lock gate` in a new terminal and a new folder.
+/// `lockctl lock` in a new terminal and a new folder.
 struct Job {
     lockctl: Child,
     keyboard: Option<File>,
@@ -27,14 +30,13 @@ struct Job {
 }
 
 impl Job {
-    fn start(shell: &Shell, redirection: &str, script: &str) -> Self {
+    fn start(shell: &Shell, name: &str, ttl: &str, redirection: &str, script: &str) -> Self {
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let terminal = openpt(flags).expect("a terminal");
         grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is usable");
         let (dir, exec) = (tempfile::tempdir().expect("a folder"), format!("exec \"$@\" {redirection}"));
         let starter = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
-        let mut command =
-            shell.command_by(&starter, &["lock", "gate", "--ttl", "2s", "--", "sh", "-c", script]);
+        let mut command = shell.command_by(&starter, &["lock", name, "--ttl", ttl, "--", "sh", "-c", script]);
         command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("its other end"));
         Self { lockctl: command.spawn().expect("it runs"), keyboard: Some(terminal.into()), dir }
     }
@@ -88,25 +90,26 @@ async fn however_a_job_ends_none_of_its_processes_meets_the_next_holder() {
     ];
     let shell = Shell::start().await;
     let next = client(&shell).await;
-    let mut survived = Vec::new();
-    for (name, end) in endings {
-        let mut job = Job::start(&shell, "", WITH_DAEMON);
+    join_all(endings.map(async |(name, end)| {
+        // Only the keeper can close the session.
+        let ttl = if name == "kill -9 of the keeper" { TTL } else { TTL_LONG };
+        let mut job = Job::start(&shell, name, ttl, "", WITH_DAEMON);
         let (daemon, keeper) = (job.read("daemon").await, job.keeper().await);
         assert!(is_alive(&daemon));
         end(&mut job, keeper);
-        let _grant = next.acquire(&["gate".to_owned()], SOON).await.expect(name);
-        survived.extend(is_alive(&daemon).then_some(name));
-    }
-    assert!(survived.is_empty(), "{survived:?}");
+        let _grant = next.acquire(&[name.to_owned()], SOON).await.expect(name);
+        assert!(!is_alive(&daemon), "{name}: a process has survived");
+    }))
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_job_keeps_its_lock() {
     let shell = Shell::start().await;
-    let mut job = Job::start(&shell, "", WITH_DAEMON);
+    let mut job = Job::start(&shell, "gate", TTL, "", WITH_DAEMON);
     job.keeper().await;
     kill_process_group(job.pid(), Signal::STOP).expect("sent");
-    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(3)).await;
+    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(5)).await;
     kill_process_group(job.pid(), Signal::CONT).expect("sent");
     assert_eq!(longer_than_ttl.err(), Some(LockError::WaitTimeout));
     job.press("\n");
@@ -119,7 +122,7 @@ async fn whatever_its_input_is_a_command_can_ask_at_the_terminal_and_gets_each_s
     let script = "n=0; trap 'n=$((n+1)); echo >signal-$n' INT; trap 'exit $n' TERM; \
         read word </dev/tty; echo $word >word; while :; do sleep 30 & wait; done";
     for redirection in ["</dev/null", ""] {
-        let mut job = Job::start(&shell, redirection, script);
+        let mut job = Job::start(&shell, "gate", TTL_LONG, redirection, script);
         job.press("yes\n");
         assert_eq!(job.read("word").await, "yes\n");
         // In this order: the kernel would merge the `kill` with a Ctrl-C that `lockctl` has not handled yet.

@@ -2,9 +2,10 @@
 
 use std::process::Stdio;
 
+use futures::future::join_all;
 use testkit::eventually;
 
-use crate::{SOON, Shell, text};
+use crate::{SOON, Shell, TTL_BROKEN, TTL_LONG, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_knows_what_it_holds_and_its_exit_code_is_passed_through() {
@@ -30,7 +31,7 @@ async fn the_command_knows_what_it_holds_and_its_exit_code_is_passed_through() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     let shell = Shell::start().await;
-    let (mut holder, input) = shell.hold("gate", "echo held; read line").await;
+    let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
     let in_vain = shell.run(&["lock", "gate", "--wait", "0", "--", "true"]).await;
     assert_eq!(in_vain.status.code(), Some(75), "{in_vain:?}");
     assert!(text(&in_vain.stderr).contains("held"), "{in_vain:?}");
@@ -64,8 +65,8 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_that_are_dots_can_be_shown_and_broken() {
     let shell = Shell::start().await;
-    for name in [".", "..", "a/../b", "%2e%2e", "break"] {
-        let (mut holder, _input) = shell.hold(name, "echo held; read line").await;
+    join_all([".", "..", "a/../b", "%2e%2e", "break"].map(async |name| {
+        let (mut holder, _input) = shell.hold(name, TTL_BROKEN, "echo held; read line").await;
         let lock = shell.json(&["show", name]).await;
         assert_eq!(lock["name"], name);
         let token = lock["holder"]["fencing_token"].as_u64().expect("it is held").to_string();
@@ -74,5 +75,6 @@ async fn names_that_are_dots_can_be_shown_and_broken() {
         let status = tokio::time::timeout(SOON, holder.wait()).await;
         let status = status.expect("it is stopped in time").expect("it ends");
         assert_eq!(status.code(), Some(70));
-    }
+    }))
+    .await;
 }

@@ -8,7 +8,7 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::{SOON, Shell, held, is_alive, lockctl};
+use crate::{SOON, Shell, TTL_BROKEN, TTL_SHORT, held, is_alive, lockctl};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
@@ -19,7 +19,7 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     // Neither the shell nor its child listens to SIGTERM.
     let script =
         format!("trap '' TERM; exec 3<&0; cat <&3 & echo $! > {}; echo held; wait", pid_file.display());
-    let (mut holder, _input) = shell.hold("gate", &script).await;
+    let (mut holder, _input) = shell.hold("gate", TTL_BROKEN, &script).await;
     let child = std::fs::read_to_string(&pid_file).expect("the child's id");
     assert!(is_alive(&child));
     let token =
@@ -37,7 +37,7 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_whose_cluster_is_gone_is_killed() {
     let shell = Shell::start().await;
-    let (mut holder, _input) = shell.hold("gate", "echo held; read line").await;
+    let (mut holder, _input) = shell.hold("gate", TTL_SHORT, "echo held; read line").await;
     shell.cluster.shutdown().await;
     let status = tokio::time::timeout(SOON, holder.wait()).await.expect("it ends in time").expect("it ends");
     assert_eq!(status.code(), Some(70));
@@ -59,13 +59,15 @@ async fn forward(url: &str) -> (String, JoinSet<()>) {
     (here, tasks)
 }
 
+/// `lockctl` leaves 100 ms between its SIGKILL and the end of the session, so this needs a machine that reacts within that time.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lock() {
     let shell = Shell::start().await;
     let (url, link) = forward(shell.url()).await;
     let script = "trap '' TERM; echo held; while :; do sleep 0.01; done";
-    let command = lockctl(&url, &["lock", "gate", "--ttl", "2s", "--", "sh", "-c", script]);
+    let command = lockctl(&url, &["lock", "gate", "--ttl", TTL_SHORT, "--", "sh", "-c", script]);
     let (mut holder, _input) = held(command).await;
     let child_of =
         |pid: &str| std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).expect("a child");
@@ -104,7 +106,7 @@ async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_wel
         pid_file.display()
     );
     let mut holder = shell
-        .command(&["lock", "gate", "--ttl", "2s", "--", "sh", "-c", &script])
+        .command(&["lock", "gate", "--ttl", TTL_SHORT, "--", "sh", "-c", &script])
         .stdin(Stdio::from(far_end))
         .spawn()
         .expect("it runs");

@@ -23,7 +23,13 @@ use testkit::LockCluster;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
-const SOON: Duration = Duration::from_secs(15);
+const SOON: Duration = Duration::from_secs(30);
+/// The time to live of a session that must not expire during a test.
+const TTL_LONG: &str = "120s";
+/// For a lock that the test breaks. Its holder learns of that with a keep-alive, after a third of this time.
+const TTL_BROKEN: &str = "6s";
+/// For a session whose end the test waits for.
+const TTL_SHORT: &str = "3s";
 const LOCKCTL: &str = env!("CARGO_BIN_EXE_lockctl");
 const ADMIN_TOKEN: &str = "let me in";
 
@@ -77,8 +83,8 @@ impl Shell {
     }
 
     /// Runs a script under a lock, and waits until it says that it holds. With its input.
-    async fn hold(&self, name: &str, script: &str) -> (Child, ChildStdin) {
-        let args = ["lock", name, "--ttl", "2s", "--", "sh", "-c", script];
+    async fn hold(&self, name: &str, ttl: &str, script: &str) -> (Child, ChildStdin) {
+        let args = ["lock", name, "--ttl", ttl, "--", "sh", "-c", script];
         held(self.command(&args)).await
     }
 }

@@ -2,13 +2,22 @@
 
 use std::process::Command;
 
-#[test]
-fn no_output_has_the_password_of_a_url() {
+fn assert_hides_the_password(command: &[&str]) {
     let url = format!("http://me:secret@127.0.0.1:{}", testkit::free_ports(1)[0]);
-    for command in [&["status"][..], &["--json", "status"], &["list"]] {
-        let run =
-            Command::new(env!("CARGO_BIN_EXE_lockctl")).args(["--url", &url]).args(command).output().unwrap();
-        let output = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
-        assert!(output.contains("me:***@") && !output.contains("secret"), "{output}");
-    }
+    let run = Command::new(crate::LOCKCTL).args(["--url", &url]).args(command).output().expect("it runs");
+    let output = crate::text(&[run.stdout, run.stderr].concat());
+    assert!(output.contains("me:***@") && !output.contains("secret"), "{output}");
+}
+
+#[test]
+fn no_status_has_the_password_of_a_url() {
+    assert_hides_the_password(&["status"]);
+    assert_hides_the_password(&["--json", "status"]);
+}
+
+/// `list` tries to reach a node for eight seconds.
+#[thorough::only]
+#[test]
+fn no_error_has_the_password_of_a_url() {
+    assert_hides_the_password(&["list"]);
 }

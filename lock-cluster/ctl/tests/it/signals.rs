@@ -3,7 +3,7 @@
 use testkit::eventually;
 use tokio::process::{Child, Command};
 
-use crate::{SOON, Shell, held};
+use crate::{SOON, Shell, TTL_LONG, held};
 
 /// However the tests were started: under `nohup` or in the background, some signals are ignored.
 const HEARING: &[&str] = &["env", "--default-signal=HUP,INT,TERM,QUIT,USR1,USR2"];
@@ -27,7 +27,7 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
     let shell = Shell::start().await;
-    let (mut holder, input) = shell.hold("gate", "echo held; read line").await;
+    let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
     let waiters = async || shell.json(&["show", "gate"]).await["waiters_total"].as_u64();
     for (signal, code) in [("HUP", 129), ("INT", 130), ("TERM", 143)] {
         let mut waiter = shell.command_by(HEARING, &["lock", "gate", "--", "true"]).spawn().expect("it runs");

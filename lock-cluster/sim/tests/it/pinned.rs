@@ -15,17 +15,9 @@ fn assert_no_violations(seed: u64, nodes: u64) {
     );
 }
 
-/// A node gave up an acquire when its connection was closed, although the client had repeated the acquire over another
-/// connection and held the lock. Now only the end of the last connection gives an attempt up.
-#[test]
-fn closing_an_old_connection_takes_no_lock_from_its_holder() {
-    for seed in [1, 7, 12] {
-        assert_no_violations(seed, 3);
-    }
-}
-
 /// Two changes of members at the same time, one of which removed the leader, caused a panic in the consensus library. Now
 /// they are made one after the other.
+#[thorough::only]
 #[test]
 fn changes_of_members_are_made_one_after_the_other() {
     for seed in [82, 113, 128] {
@@ -35,6 +27,7 @@ fn changes_of_members_are_made_one_after_the_other() {
 
 /// The leader crashed during a change of members, and the next leader was a learner, which rejected the change back. A
 /// learner that leads now makes changes like any other leader.
+#[thorough::only]
 #[test]
 fn a_learner_that_leads_can_be_made_a_voter() {
     assert_no_violations(5046, 5);

@@ -17,11 +17,13 @@ fn a_grant_without_a_durable_majority_is_found_in_the_replicas() {
     assert_found(Plant::AcknowledgeBeforeFlush, "agreement", 200);
 }
 
+#[thorough::only]
 #[test]
 fn a_grant_without_a_durable_majority_is_found_by_the_clients() {
     assert_found(Plant::AcknowledgeBeforeFlush, "history", 200);
 }
 
+#[thorough::only]
 #[test]
 fn a_grant_without_a_durable_majority_cannot_be_explained_by_one_lock() {
     assert_found(Plant::AcknowledgeBeforeFlush, "linear", 200);

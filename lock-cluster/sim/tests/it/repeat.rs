@@ -4,7 +4,8 @@ use lock_sim::{Plan, run};
 
 #[test]
 fn a_seed_repeats_bit_for_bit() {
-    for seed in [1, 7, 42] {
+    let seeds: &[u64] = if thorough::enabled!() { &[1, 7, 42] } else { &[1] };
+    for &seed in seeds {
         let plan = Plan::new(seed);
         let (first, second) = (run(&plan), run(&plan));
         assert_eq!((first.hash, first.events), (second.hash, second.events), "seed {seed}");

@@ -6,7 +6,8 @@ use lock_sim::scenarios::{elections, hand_overs, keep_alives};
 
 #[test]
 fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
-    for (seed, nodes) in (1..=20).map(|seed| (seed, 3)).chain((21..=30).map(|seed| (seed, 5))) {
+    let runs = (1..=20).map(|seed| (seed, 3)).chain((21..=30).map(|seed| (seed, 5)));
+    for (seed, nodes) in testkit::sample(runs, if thorough::enabled!() { usize::MAX } else { 4 }) {
         let result = elections(seed, nodes);
         assert_eq!(result.panics, [] as [String; 0], "seed {seed}");
         assert!(result.elections >= 18, "seed {seed}: too few elections: {result:?}");

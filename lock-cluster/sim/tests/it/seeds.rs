@@ -1,4 +1,5 @@
-//! Three hundred seeds, in tests that run at the same time. For thousands: `lock-sim run --seeds 1..5000`.
+//! Three hundred seeds, in tests that run at the same time. The quick run tries a sample of them.
+//! For thousands: `lock-sim run --seeds 1..5000`.
 
 use std::ops::RangeInclusive;
 
@@ -6,7 +7,8 @@ use lock_sim::{Counts, Plan, run};
 
 fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     let mut counts = Counts::new();
-    let runs = seeds.clone().count() as u64;
+    let seeds = testkit::sample(seeds, if thorough::enabled!() { usize::MAX } else { 3 });
+    let runs = seeds.len() as u64;
     for seed in seeds {
         let plan = Plan { nodes, ..Plan::new(seed) };
         let report = run(&plan);
@@ -26,37 +28,37 @@ fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
 }
 
 #[test]
-fn three_nodes_seeds_1_to_60() {
+fn three_nodes_with_seeds_between_1_and_60() {
     assert_no_violations(1..=60, 3);
 }
 
 #[test]
-fn three_nodes_seeds_61_to_120() {
+fn three_nodes_with_seeds_between_61_and_120() {
     assert_no_violations(61..=120, 3);
 }
 
 #[test]
-fn three_nodes_seeds_121_to_180() {
+fn three_nodes_with_seeds_between_121_and_180() {
     assert_no_violations(121..=180, 3);
 }
 
 #[test]
-fn three_nodes_seeds_181_to_240() {
+fn three_nodes_with_seeds_between_181_and_240() {
     assert_no_violations(181..=240, 3);
 }
 
 #[test]
-fn five_nodes_seeds_241_to_270() {
+fn five_nodes_with_seeds_between_241_and_270() {
     assert_no_violations(241..=270, 5);
 }
 
 #[test]
-fn five_nodes_seeds_271_to_300() {
+fn five_nodes_with_seeds_between_271_and_300() {
     assert_no_violations(271..=300, 5);
 }
 
 /// A lone node has only its own disk.
 #[test]
-fn a_lone_node_seeds_301_to_320() {
+fn a_lone_node_with_seeds_between_301_and_320() {
     assert_no_violations(301..=320, 1);
 }
