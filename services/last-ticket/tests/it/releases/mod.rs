@@ -63,3 +63,4 @@ macro_rules! release {
 release!(of_432e785, "432e785");
 release!(of_77b3d8f, "77b3d8f");
 release!(of_70437ec, "70437ec");
+release!(of_138fb7f, "138fb7f");
