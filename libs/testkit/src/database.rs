@@ -152,14 +152,15 @@ macro_rules! for_each_engine {
             #[allow(unused_imports)]
             use super::*;
 
-            $(#[$attr])*
             async fn body($db: $ty) $body
 
+            $(#[$attr])*
             #[::tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn on_sqlite() {
                 body($crate::sqlite()).await;
             }
 
+            $(#[$attr])*
             #[::tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn on_postgres() {
                 if let Some(db) = $crate::postgres().await {
