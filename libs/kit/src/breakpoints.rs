@@ -2,7 +2,8 @@
 //!
 //! A controller sends its [`Orders`] under a name to every instance (`PUT /v1/breakpoints/{name}`), and then a request with
 //! the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the orders list it. The response to
-//! the orders says what the waiting request has seen, and since when it waits.
+//! the orders says what the waiting request has seen, and since when it waits. Each [fault point](crate::faults) is a
+//! breakpoint, too. The tests use those.
 //!
 //! Orders describe a state, so they can be sent twice. They are valid for [`LEASE`]: a controller that crashes leaves no
 //! request waiting. Like all [faults](crate::faults), breakpoints exist only in a process with `--enable-faults`.
@@ -62,17 +63,19 @@ pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>)
 
 impl Breakpoints {
     /// Replaces the orders of a name. Returns what its request has seen, if the request still waits. An object also gets
-    /// the member `waited_us`, with which a controller can put the steps of several processes in order without their clocks.
+    /// the member `waited_us`, with which a controller can put the steps of several processes in order without their clocks,
+    /// and the member `waiting`, which counts the requests that wait under this name.
     pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
         let (mut names, valid_until) = (self.names(), Instant::now() + LEASE);
         names.retain(|_, state| state.borrow().is_valid());
         if let Some(state) = names.get(&name) {
             state.send_modify(|state| (state.orders, state.valid_until) = (orders, valid_until));
-            let state = state.borrow();
+            let (waiting, state) = (state.receiver_count(), state.borrow());
             let reached = state.reached.clone().filter(|(at, ..)| state.waits_at(at));
             return Ok(reached.map(|(_, mut seen, since)| {
                 if let Some(members) = seen.as_object_mut() {
                     members.insert("waited_us".to_owned(), (since.elapsed().as_micros() as u64).into());
+                    members.insert("waiting".to_owned(), waiting.into());
                 }
                 seen
             }));
@@ -114,7 +117,12 @@ pub struct Controlled {
 
 impl Controlled {
     /// Waits while the orders list this breakpoint. `pause` stops the keep-alive of the lock until its result is dropped.
-    pub async fn wait_at<P>(&self, breakpoint: &'static str, seen: impl Serialize, pause: impl Fn() -> P) {
+    pub async fn wait_at<P>(
+        &self,
+        breakpoint: &'static str,
+        seen: impl Serialize,
+        mut pause: impl FnMut() -> P,
+    ) {
         let Some(state) = self.state.as_ref().filter(|state| state.borrow().waits_at(breakpoint)) else {
             return;
         };
@@ -127,7 +135,7 @@ impl Controlled {
                 if !state.waits_at(breakpoint) {
                     return;
                 }
-                paused = state.orders.pause.then(|| paused.take().unwrap_or_else(&pause));
+                paused = state.orders.pause.then(|| paused.take().unwrap_or_else(&mut pause));
                 state.valid_until
             };
             _ = timeout_at(valid_until, changes.changed()).await;

@@ -279,10 +279,16 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
         Hit { faults, point, request, scope, on_pause: Some(on_pause) }
     }
 
-    /// Injects the fault, if there is one, and returns its effect. An error is the response to send.
-    pub async fn hit(self) -> Result<Option<Effect>, Problem> {
-        if self.request.controlled.as_ref().is_some_and(|request| request.drops_reply_at(self.point)) {
-            self.request.drop_reply();
+    /// Waits if the request has a breakpoint here. Then injects the fault, if there is one, and returns its effect. An error is
+    /// the response to send.
+    pub async fn hit(mut self) -> Result<Option<Effect>, Problem> {
+        if let Some(request) = &self.request.controlled {
+            let pause = || self.on_pause.take().map(|on_pause| on_pause());
+            // Boxed, so that the future of an ordinary request does not grow.
+            Box::pin(request.wait_at(self.point, serde_json::json!({ "point": self.point }), pause)).await;
+            if request.drops_reply_at(self.point) {
+                self.request.drop_reply();
+            }
         }
         let Some(effect) = self.faults.decide(self.point, self.request.spec.as_ref(), self.scope) else {
             return Ok(None);

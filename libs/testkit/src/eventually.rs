@@ -48,10 +48,10 @@ pub async fn found_within<T>(within: Duration, mut look: impl AsyncFnMut() -> Op
 /// # Panics
 /// If it does not within the time.
 pub async fn wait_ready(within: Duration, base_url: &str) {
-    let http = reqwest::Client::builder().no_proxy().build().expect("a client without TLS");
+    let http = service_kit::http_client();
     let url = format!("{base_url}/readyz");
     eventually(within, &format!("{url} to answer 200"), async || {
-        let response = http.get(&url).timeout(Duration::from_secs(2)).send().await.ok()?;
+        let response = http.get(&url).timeout(Duration::from_secs(10)).send().await.ok()?;
         response.status().is_success().then_some(())
     })
     .await

@@ -1,6 +1,7 @@
 //! Helpers for the tests of all crates. They panic to fail a test.
 //!
 //! * [`eventually`] waits for a condition instead of sleeping.
+//! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
 //! * [`for_each_engine!`] runs a test on SQLite and on PostgreSQL ([`TestDb`]).
 //! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
@@ -12,9 +13,11 @@
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Program`] starts, stops and kills a real program.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
+//! * [`sample()`] chooses the cases of the quick run.
 //! * [`skip()`] reports a test that lacks a program.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
+mod breakpoint;
 mod commits;
 mod cut;
 mod database;
@@ -26,10 +29,12 @@ mod lock_server;
 mod outputs;
 mod plans;
 mod program;
+mod sample;
 mod server;
 mod skip;
 mod wall_clock;
 
+pub use breakpoint::Breakpoint;
 pub use commits::{break_commits, mend_commits};
 pub use cut::cut_after;
 pub use database::{TestDb, each_engine, own_postgres, postgres, sqlite};
@@ -41,5 +46,6 @@ pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use plans::{EXPLAIN_PREPARED, looks_up_by};
 pub use program::{Program, binary, free_ports};
+pub use sample::sample;
 pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;

@@ -12,7 +12,7 @@ use crate::eventually::eventually;
 use crate::program::free_ports;
 
 /// Long enough for an election on a busy machine.
-const LEADER_WITHIN: Duration = Duration::from_secs(30);
+const LEADER_WITHIN: Duration = Duration::from_secs(60);
 
 /// Lock nodes that can be stopped and started again. A node keeps its ports and its files.
 ///

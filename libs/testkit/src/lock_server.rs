@@ -114,7 +114,7 @@ impl LockServer {
     }
 
     async fn wait_until_ready(&self) {
-        let http = reqwest::Client::builder().no_proxy().build().expect("a client without TLS");
+        let http = service_kit::http_client();
         eventually(START_WITHIN, &format!("{} to be ready", self.name), async || {
             let (path, ready) = match self.name {
                 "redis" => {

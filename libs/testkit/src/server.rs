@@ -1,7 +1,7 @@
 //! Finds or starts a PostgreSQL server for tests.
 //!
 //! `TEST_DATABASE_URL` can name a server. Otherwise each test process starts its own in a temporary
-//! folder, with the programs from `/usr/lib/postgresql`. This takes two or three seconds.
+//! folder, with the programs from `/usr/lib/postgresql`. This takes a second or two, so the server stays until the process ends.
 //!
 //! PostgreSQL refuses to run as root, so root starts it as the user `postgres`. The server must end with its
 //! test, also if the test is killed. So a shell starts the server and waits on a pipe from the test process.
@@ -12,13 +12,12 @@ use std::{
     os::unix::{fs::MetadataExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
-    sync::{Arc, Weak},
     time::Duration,
 };
 
 use anyhow::{Context as _, bail, ensure};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, SqlSafeStr as _};
-use tokio::sync::Mutex;
+use tokio::sync::OnceCell;
 
 use crate::{eventually, free_ports};
 
@@ -36,29 +35,22 @@ pub(crate) struct Database {
 
 #[derive(Debug)]
 enum Server {
-    /// The server of `TEST_DATABASE_URL`. The databases must be deleted after the test.
-    Given { admin_url: String },
-    /// A server that this process has started. It is deleted with all its databases.
-    Own { server: Arc<OwnServer> },
+    /// The server of `TEST_DATABASE_URL`, or that of this process. The databases must be deleted after the test.
+    Shared { admin_url: String },
+    /// A server for one test. It is deleted with all its databases.
+    Own { server: OwnServer },
 }
 
 impl Database {
     /// Chooses the name of a new database. With `own`, it is on a server that no other test uses.
     pub(crate) async fn fresh(own: bool) -> anyhow::Result<Self> {
         let name = format!("test_{}", uuid::Uuid::new_v4().simple());
-        let (server_url, server) = match std::env::var("TEST_DATABASE_URL") {
-            Ok(url) if !own => {
-                let server_url = server_of(&url).to_owned();
-                let admin_url = format!("{server_url}/postgres");
-                let connection = PgConnection::connect(&admin_url).await;
-                connection.with_context(|| format!("TEST_DATABASE_URL is {url}"))?.close().await?;
-                (server_url, Server::Given { admin_url })
-            }
-            _ => {
-                let server =
-                    if own { Arc::new(OwnServer::start().await?) } else { OwnServer::shared().await? };
-                (server.url.clone(), Server::Own { server })
-            }
+        let (server_url, server) = if own {
+            let server = OwnServer::start().await?;
+            (server.url.clone(), Server::Own { server })
+        } else {
+            let server_url = shared_server().await?;
+            (server_url.clone(), Server::Shared { admin_url: format!("{server_url}/postgres") })
         };
         Ok(Self { url: format!("{server_url}/{name}"), name, server })
     }
@@ -68,14 +60,14 @@ impl Database {
     }
 
     pub(crate) fn restart_server(&self) {
-        let Server::Own { server } = &self.server else { panic!("other processes use this server, too") };
+        let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
         let mut input = server.input.lock().expect("no test panics in here");
         input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
     }
 
     /// Copies the server with `pg_basebackup`. The next restart starts the copy, as a standby.
     pub(crate) fn prepare_standby(&self) -> anyhow::Result<()> {
-        let Server::Own { server } = &self.server else { panic!("other processes use this server, too") };
+        let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
         let copy = server.dir.path().join("standby");
         let mut backup = Command::new(newest_bin()?.join("pg_basebackup"));
         backup.args(["--checkpoint=fast", "--no-sync", "--dbname", &server.url, "--pgdata"]).arg(&copy);
@@ -94,6 +86,17 @@ impl Database {
     }
 }
 
+/// Returns the URL of the server that the tests share. The first test starts it if `TEST_DATABASE_URL` names none.
+async fn shared_server() -> anyhow::Result<String> {
+    static OF_THIS_PROCESS: OnceCell<OwnServer> = OnceCell::const_new();
+    let Ok(url) = std::env::var("TEST_DATABASE_URL") else {
+        return Ok(OF_THIS_PROCESS.get_or_try_init(OwnServer::start).await?.url.clone());
+    };
+    let connection = PgConnection::connect(&format!("{}/postgres", server_of(&url))).await;
+    connection.with_context(|| format!("TEST_DATABASE_URL is {url}"))?.close().await?;
+    Ok(server_of(&url).to_owned())
+}
+
 /// Removes the database and the parameters from a URL.
 fn server_of(url: &str) -> &str {
     let authority_at = url.find("://").map_or(0, |at| at + 3);
@@ -103,7 +106,7 @@ fn server_of(url: &str) -> &str {
 
 impl Drop for Database {
     fn drop(&mut self) {
-        let Server::Given { admin_url } = &self.server else {
+        let Server::Shared { admin_url } = &self.server else {
             return;
         };
         let (admin_url, name) = (admin_url.clone(), self.name.clone());
@@ -144,18 +147,6 @@ struct OwnServer {
 }
 
 impl OwnServer {
-    /// Returns the server of this process. The first test starts it.
-    async fn shared() -> anyhow::Result<Arc<Self>> {
-        static SHARED: Mutex<Weak<OwnServer>> = Mutex::const_new(Weak::new());
-        let mut shared = SHARED.lock().await;
-        if let Some(server) = shared.upgrade() {
-            return Ok(server);
-        }
-        let server = Arc::new(Self::start().await?);
-        *shared = Arc::downgrade(&server);
-        Ok(server)
-    }
-
     async fn start() -> anyhow::Result<Self> {
         let bin = newest_bin()?;
         let user = server_user()?;
