@@ -2,11 +2,12 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
-use service_kit::args::{OrDefault, defaults};
+use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
@@ -125,6 +126,23 @@ pub struct SuiteConfig {
     #[command(flatten)]
     pub passing: PassingArgs,
 
+    /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
+    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
+    pub session_ttl: Duration,
+
+    /// How long a purchase may be without progress before another instance continues it, in milliseconds
+    #[arg(
+        long = "recovery-stale-ms",
+        env = "RECOVERY_STALE_MS",
+        default_value = "5000",
+        value_parser = ms(100..=3_600_000)
+    )]
+    pub recovery_stale: Duration,
+
+    /// Age at which billing's worker takes over an unfinished payment, in milliseconds
+    #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = "5000", value_parser = ms(0..=3_600_000))]
+    pub settle_after: Duration,
+
     /// Refuse injected faults. They are allowed by default, because this is a demonstration
     #[arg(long, env = "NO_FAULTS", value_parser = FalseyValueParser::new())]
     pub no_faults: bool,
@@ -200,6 +218,7 @@ impl SuiteConfig {
                 strategy: self.strategy,
                 cluster: self.cluster(),
                 rivals: self.rivals.clone(),
+                session_ttl: self.session_ttl,
                 passing: self.passing,
                 ..defaults()
             },
@@ -211,8 +230,9 @@ impl SuiteConfig {
         billing::Config {
             service: self.service("billing", instance, self.ports.billing[instance]),
             strategy: self.strategy,
-            locks: ChargeArgs { cluster: self.cluster(), ..defaults() },
+            locks: ChargeArgs { cluster: self.cluster(), session_ttl: self.session_ttl },
             gateway_urls: urls(&[self.ports.gateway]),
+            settle_after: self.settle_after,
             ..defaults()
         }
     }
@@ -221,9 +241,10 @@ impl SuiteConfig {
         checkout::Config {
             service: self.service("checkout", instance, self.ports.checkout[instance]),
             strategy: self.strategy,
-            locks: ChargeArgs { cluster: self.cluster(), ..defaults() },
+            locks: ChargeArgs { cluster: self.cluster(), session_ttl: self.session_ttl },
             inventory_urls: urls(&self.ports.inventory),
             billing_urls: urls(&self.ports.billing),
+            recovery_stale: self.recovery_stale,
             ..defaults()
         }
     }
