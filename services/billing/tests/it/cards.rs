@@ -9,25 +9,25 @@ const STRATEGIES: [&str; 4] = ["none", "process", "optimistic", "atomic"];
 testkit::for_each_engine! {
     async fn every_card_that_pays_is_charged_once_with_stable_keys(db: TestDb) {
         let world = World::start(&db).await;
-        for strategy in STRATEGIES {
-            for card in ["card_ok", "card_slow", "card_lost_reply", "card_flaky"] {
-                let id = format!("{strategy}-{}", card.replace('_', "-"));
-                let headers = |call: reqwest::RequestBuilder| {
-                    call.header("lock-strategy", strategy).header("payment-key", "stable")
-                };
-                let authorized = headers(world.put(&id, card)).answer().await;
-                assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
-                assert_eq!(authorized.payment_status(), "authorized");
-                let again = headers(world.put(&id, card)).answer().await;
-                assert_eq!(again.status, 200, "{id}: {again:?}");
-                for _ in 0..2 {
-                    let captured = headers(world.capture(&id)).answer().await;
-                    assert_eq!(captured.status, 200, "{id}: {captured:?}");
-                    assert_eq!(captured.payment_status(), "captured");
-                }
-                assert_eq!(world.ledger(&id).await, ONCE, "{id}");
+        let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky"];
+        let cases = STRATEGIES.into_iter().flat_map(|strategy| cards.map(|card| (strategy, card)));
+        futures::future::join_all(cases.map(async |(strategy, card)| {
+            let id = format!("{strategy}-{}", card.replace('_', "-"));
+            let headers =
+                |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "stable");
+            let authorized = headers(world.put(&id, card)).answer().await;
+            assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
+            assert_eq!(authorized.payment_status(), "authorized");
+            let again = headers(world.put(&id, card)).answer().await;
+            assert_eq!(again.status, 200, "{id}: {again:?}");
+            for _ in 0..2 {
+                let captured = headers(world.capture(&id)).answer().await;
+                assert_eq!(captured.status, 200, "{id}: {captured:?}");
+                assert_eq!(captured.payment_status(), "captured");
             }
-        }
+            assert_eq!(world.ledger(&id).await, ONCE, "{id}");
+        }))
+        .await;
         world.stop().await;
     }
 

@@ -40,8 +40,13 @@ testkit::for_each_engine! {
             assert_eq!(world.ledger(id).await, ONCE);
         }
         assert_eq!(world.ledger("p-void").await.captures, 0);
+        world.stop().await;
+    }
 
-        // The gateway charges, and its answer is lost: a request for the single payment finds out.
+    /// The request waits six seconds, until the claim of the lost call has ended.
+    #[thorough::only]
+    async fn after_a_lost_answer_to_many_captures_a_request_for_one_payment_finds_out(db: TestDb) {
+        let world = World::start(&db).await;
         assert_eq!(world.put("p-3", "card_ok").header("lock-strategy", "atomic").answer().await.status, 201);
         world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
         let lost = world.call(Method::POST, "/v1/captures").json(&json!({"payment_ids": ["p-3"]})).answer().await;

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::RequestBuilder;
-use testkit::TestDb;
+use testkit::{Breakpoint, TestDb};
 
-use crate::support::{Answer, Ask, ONCE, SOON, World};
+use crate::support::{Answer, Ask, ONCE, World};
+
+/// The fault point between the read and the write.
+const SECTION: &str = "billing.critical-section";
 
 /// 30 parallel authorizations of one payment over both instances, then 30 parallel captures; every caller
 /// patiently asks again after a 503.
@@ -37,7 +40,7 @@ testkit::for_each_engine! {
         for strategy in ["raft", "raft-unfenced", "atomic", "optimistic"] {
             thirty_of_each(&world, &format!("p-{strategy}"), &[strategy]).await;
         }
-        for round in 0..5 {
+        for round in 0..if thorough::enabled!() { 5 } else { 1 } {
             thirty_of_each(&world, &format!("p-mixed-{round}"), &["raft", "atomic", "optimistic"]).await;
         }
         world.stop().await;
@@ -46,15 +49,11 @@ testkit::for_each_engine! {
     async fn thirty_at_once_charge_more_than_once_without_a_guard(db: TestDb) {
         let world = World::start(&db).await;
         for strategy in ["none", "process"] {
-            // The window between look and write is widened, so that this test does not depend on luck. Fresh keys, so that the
-            // gateway does not recognise the second charge.
-            let call = |call: RequestBuilder| {
-                let call = call.header("lock-strategy", strategy).header("payment-key", "fresh");
-                call.header("fault", "billing.critical-section=delay=500ms").final_answer()
-            };
-            let puts = join_all((0..30).map(|_| call(world.put(strategy, "card_ok")))).await;
+            // Fresh keys, so that the gateway does not recognise the second charge.
+            let call = |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
+            let puts = thirty_with_two_inside(&world, || call(world.put(strategy, "card_ok"))).await;
             assert!(puts.iter().all(|answer| answer.status.is_success()), "{puts:?}");
-            let captures = join_all((0..30).map(|_| call(world.capture(strategy)))).await;
+            let captures = thirty_with_two_inside(&world, || call(world.capture(strategy))).await;
             assert!(captures.iter().all(|answer| answer.status.is_success()), "{captures:?}");
             let totals = world.ledger(strategy).await;
             assert!(totals.authorizations > 1 && totals.captures == 1, "{strategy}: {totals:?}");
@@ -94,10 +93,17 @@ testkit::for_each_engine! {
         let authorized = world.put("p-1", "card_ok").header("lock-strategy", "atomic").answer().await;
         assert_eq!(authorized.status, 201, "{authorized:?}");
         // The void reads first and writes while the capture is at the gateway.
-        let void = raft(world.http.post(format!("{}/v1/payments/p-1/void", world.urls[1])));
-        let capture = raft(world.http.post(format!("{}/v1/payments/p-1/capture", world.urls[0])));
-        let capture = capture.header("fault", "billing.after-capture=delay=4s");
-        let (void, capture) = sleeper_and_winner(&world, void, capture).await;
+        let voids_stop = Breakpoint::at(&world.urls, SECTION).await;
+        let void = tokio::spawn(voids_stop.holds(raft(world.void("p-1"))).answer());
+        voids_stop.reached_by(1).await;
+        let captures_stop = Breakpoint::at(&world.urls, "billing.after-capture").await;
+        let capture = tokio::spawn(captures_stop.holds(raft(world.capture("p-1"))).answer());
+        captures_stop.reached_by(1).await;
+        voids_stop.release().await;
+        // The pause only gives a wrong instance time to write the void.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        captures_stop.release().await;
+        let (void, capture) = (void.await.expect("no panic"), capture.await.expect("no panic"));
         assert_eq!(capture.payment_status(), "captured", "{capture:?}");
         assert_eq!(void.problem(), (409, "payment-captured"));
         assert_eq!(world.get("p-1").await.payment_status(), "captured");
@@ -106,21 +112,13 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sends `sleeper` to the second instance, where it stops before its write for three seconds. Meanwhile sends `winner`.
-async fn sleeper_and_winner(
-    world: &World,
-    sleeper: RequestBuilder,
-    winner: RequestBuilder,
-) -> (Answer, Answer) {
-    let sleeper = sleeper.header("fault", "billing.critical-section=delay=3s");
-    let sleeper = tokio::spawn(async move { sleeper.answer().await });
-    let asleep = async || {
-        let faults = world.http.get(format!("{}/v1/faults", world.urls[1])).answer().await;
-        let points = faults.body["points"].as_array()?.clone();
-        let fired = |point: &serde_json::Value| point["fired"].as_u64() >= Some(1);
-        points.iter().any(fired).then_some(())
+/// Sends a request thirty times. The first two wait for each other between their read and their write.
+async fn thirty_with_two_inside(world: &World, request: impl Fn() -> RequestBuilder) -> Vec<Answer> {
+    let stop = Breakpoint::at(&world.urls, SECTION).await;
+    let answers: Vec<_> = (0..30).map(|_| stop.holds(request()).final_answer()).collect();
+    let both_write = async {
+        stop.reached_by(2).await;
+        stop.release().await;
     };
-    testkit::eventually(SOON, "the first holder to sleep", asleep).await;
-    let winner = winner.timeout(Duration::from_secs(20)).answer().await;
-    (sleeper.await.expect("no panic"), winner)
+    futures::join!(join_all(answers), both_write).0
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
-use testkit::{TestDb, break_commits, mend_commits};
+use testkit::{Breakpoint, TestDb, break_commits, mend_commits};
 
 use crate::support::{Ask, ONCE, SOON, World};
 
@@ -196,8 +196,14 @@ testkit::for_each_engine! {
 
     async fn a_caller_that_hangs_up_does_not_stop_its_charge(db: TestDb) {
         let world = World::start(&db).await;
-        let hasty = atomic(world.put("p-1", "card_slow")).timeout(Duration::from_millis(300)).send().await;
-        assert!(hasty.is_err(), "{hasty:?}");
+        let stop = Breakpoint::at(&world.urls, "billing.after-authorize").await;
+        let hasty = tokio::spawn(stop.holds(atomic(world.put("p-1", "card_ok"))).send());
+        stop.reached_by(1).await;
+        hasty.abort();
+        assert!(hasty.await.is_err());
+        // The pause only gives a wrong instance time to drop the charge.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        stop.release().await;
         let authorized = async || (world.get("p-1").await.payment_status() == "authorized").then_some(());
         testkit::eventually(SOON, "the charge to be recorded", authorized).await;
         assert_eq!(world.ledger("p-1").await.authorizations, 1);

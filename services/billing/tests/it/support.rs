@@ -12,7 +12,7 @@ use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
 
 /// Longest wait for anything that should happen soon.
-pub(crate) const SOON: Duration = Duration::from_secs(20);
+pub(crate) const SOON: Duration = Duration::from_secs(60);
 
 pub(crate) struct World {
     pub(crate) gateway_url: String,

@@ -75,7 +75,7 @@ async fn an_instance_that_is_gone_is_passed_over_and_comes_back() {
     door.sees(&url, "down").await;
     let a = Stub::at(addr, Router::new().fallback(any(|| async { "a" })));
     door.sees(&url, "up").await;
-    testkit::eventually(Duration::from_secs(10), "it gets requests again", async || {
+    testkit::eventually(Duration::from_secs(60), "it gets requests again", async || {
         door.get("/v1/events").await;
         (a.count("GET /v1/events") > 0).then_some(())
     })

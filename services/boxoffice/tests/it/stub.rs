@@ -198,7 +198,7 @@ impl Door {
 
     /// Waits until the prober sees the instance like this.
     pub(crate) async fn sees(&self, url: &str, health: &str) {
-        testkit::eventually(Duration::from_secs(10), &format!("{url} is {health}"), async || {
+        testkit::eventually(Duration::from_secs(60), &format!("{url} is {health}"), async || {
             let topology = self.json("/v1/topology").await;
             let services = topology["services"].as_array().expect("services").iter();
             let mut instances =

@@ -162,7 +162,7 @@ for_each_engine! {
     async fn what_is_not_known_in_time_is_202_and_goes_on_by_itself(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             config.lock_wait = Duration::ZERO;
-            config.budget = Duration::from_millis(300);
+            (config.budget, config.call_timeout) = (Duration::from_secs(1), SOON);
         })
         .await;
         shop.world.next(Call::Authorize, Trouble::Stuck);
@@ -185,11 +185,11 @@ for_each_engine! {
 
     async fn a_drive_that_takes_long_is_not_taken_away(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
-            config.recovery_stale = Duration::from_millis(300);
+            config.recovery_stale = Duration::from_secs(2);
             config.recovery_every = Duration::from_millis(20);
         })
         .await;
-        let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=1500ms");
+        let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=3s");
         let bought = Answer::of(request).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));

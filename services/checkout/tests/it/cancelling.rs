@@ -7,20 +7,9 @@ use testkit::{TestDb, for_each_engine};
 use crate::shop::{Answer, SOON, Shop, order};
 use crate::world::{Call, HoldState, PaymentState, Trouble, World};
 
-/// Buys while a call of this kind is stuck, and answers the id of the purchase that hangs there.
-async fn stuck_at(shop: &Shop, call: Call) -> String {
-    shop.world.next(call, Trouble::Stuck);
-    let pending = shop.buy("k-1", &order("ann", 1)).await;
-    assert_eq!(pending.status, 202, "{}", pending.text);
-    pending.id()
-}
-
-async fn impatient(db: TestDb) -> Shop {
-    Shop::open_with(db, 5, 2, |config| {
-        config.lock_wait = Duration::ZERO;
-        config.budget = Duration::from_millis(300);
-    })
-    .await
+/// A shop that waits for a stuck call, so that only the test decides when the call ends.
+async fn patient(db: TestDb) -> Shop {
+    Shop::open_with(db, 5, 2, |config| (config.budget, config.call_timeout) = (SOON, SOON)).await
 }
 
 fn refunds(world: &World) -> usize {
@@ -66,8 +55,13 @@ for_each_engine! {
     }
 
     async fn before_the_pivot_it_is_undone(db: TestDb) {
-        let shop = impatient(db).await;
-        let id = stuck_at(&shop, Call::Authorize).await;
+        let shop = patient(db).await;
+        shop.world.next(Call::Authorize, Trouble::Stuck);
+        let buyer = tokio::spawn(Answer::of(shop.buying("k-1", &order("ann", 1))));
+        let authorizations = async || (shop.world.calls(Call::Authorize) == 1).then_some(());
+        testkit::eventually(SOON, "an authorization that is stuck", authorizations).await;
+        let purchases = shop.get("/v1/purchases?buyer=ann").await.json();
+        let id = purchases["purchases"][0]["id"].as_str().unwrap().to_owned();
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("rejected")));
         assert_eq!(shop.world.hold(&id), Some(HoldState::Released));
@@ -77,13 +71,14 @@ for_each_engine! {
         assert_eq!((replay.status, replay.slug().as_str()), (409, "purchase-cancelled"));
         assert_eq!(shop.cancel(&id).await.status, 200);
         // The replaced driver has continued, and could change nothing.
+        buyer.await.unwrap();
         let world = shop.world.clone();
         shop.close().await;
         assert_eq!((world.payment(&id), world.sold()), (Some(PaymentState::Voided), 0));
     }
 
     async fn after_the_pivot_it_is_completed_first_and_then_refunded(db: TestDb) {
-        let shop = impatient(db).await;
+        let shop = patient(db).await;
         shop.world.next(Call::Capture, Trouble::Stuck);
         let id = shop.buy("k-1", &order("ann", 1)).await.id();
         let captures = async || (shop.world.calls(Call::Capture) == 1).then_some(());
@@ -96,8 +91,13 @@ for_each_engine! {
     }
 
     async fn a_refund_that_does_not_come_through_goes_on_without_the_client(db: TestDb) {
-        let shop = impatient(db).await;
-        let id = shop.buy("k-1", &order("ann", 1)).await.id();
+        let shop = Shop::open_with(db, 5, 2, |config| {
+            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(1), SOON);
+        })
+        .await;
+        // On a slow machine, the first answers say that the purchase is in progress.
+        let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+        let id = testkit::eventually(SOON, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;
         assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (202, Some("pending")));

@@ -141,7 +141,7 @@ for_each_engine! {
     async fn every_card_is_charged_once_or_not_at_all(db: TestDb) {
         let suite = Suite::start(db).await;
         suite.event("gala", 100, json!({})).await;
-        for strategy in PROMISING {
+        join_all(PROMISING.map(async |strategy| {
             let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky", "card_declined"];
             let buying = cards.into_iter().enumerate().map(|(turn, card)| {
                 let key = format!("{strategy}-{card}");
@@ -161,7 +161,8 @@ for_each_engine! {
                     }
                 }
             }
-        }
+        }))
+        .await;
         assert_eq!(suite.sold("gala").await, 12);
         suite.stop().await;
     }

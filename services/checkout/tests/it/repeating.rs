@@ -78,9 +78,14 @@ for_each_engine! {
     async fn who_hangs_up_inside_the_section_has_bought_all_the_same(db: TestDb) {
         let shop = Shop::open(db, 5).await;
         let wish = order("ann", 1);
-        let held_up = shop.buying("k-1", &wish).header("fault", "checkout.critical-section=delay=400ms");
-        let hung_up = held_up.timeout(Duration::from_millis(200)).send().await;
-        assert!(hung_up.is_err_and(|error| error.is_timeout()));
+        let stop = shop.breakpoint().await;
+        let hung_up = tokio::spawn(stop.holds(shop.buying("k-1", &wish)).send());
+        stop.reached_by(1).await;
+        hung_up.abort();
+        assert!(hung_up.await.is_err());
+        // The pause only gives a wrong instance time to drop the purchase.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        stop.release().await;
         // Without a driver its claim would be renewed for longer than this test waits.
         let listed = testkit::eventually(SOON, "the purchase to be completed by itself", async || {
             let list = shop.get("/v1/purchases?buyer=ann").await.json();
@@ -143,16 +148,17 @@ for_each_engine! {
     }
 
     async fn without_a_guard_one_key_can_buy_twice(db: TestDb) {
-        // The fault widens the window between the look and the insert, so that the test does not depend on luck.
         let shop = Shop::open_with(db, 100, 2, |_| {}).await;
         let wish = order("ann", 1);
-        let storm = (0..2).map(|_| {
-            let request = shop.buying("k-1", &wish).header("lock-strategy", "none");
-            Answer::of(request.header("fault", "checkout.critical-section=delay=500ms"))
+        let stop = shop.breakpoint().await;
+        let clicks = [(); 2].map(|()| Answer::of(stop.holds(shop.buying("k-1", &wish)).header("lock-strategy", "none")));
+        let (answers, ()) = tokio::join!(join_all(clicks), async {
+            stop.reached_by(2).await;
+            stop.release().await;
         });
-        let answers = join_all(storm).await;
         assert!(answers.iter().all(|answer| answer.status == 201));
         assert_ne!(answers[0].id(), answers[1].id());
+        shop.rest().await;
         assert_eq!(shop.world.captures(), 2);
         let replay = shop.buy("k-1", &wish).await;
         assert!(replay.replayed(), "{}", replay.text);

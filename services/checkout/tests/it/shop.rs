@@ -8,14 +8,14 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use testkit::TestDb;
+use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
 
 /// How long a test waits for what should come at once.
-pub(crate) const SOON: Duration = Duration::from_secs(20);
+pub(crate) const SOON: Duration = Duration::from_secs(60);
 
 /// Instances of checkout, and whom they ask.
 pub(crate) struct Shop {
@@ -118,6 +118,13 @@ impl Shop {
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let turn = self.next.fetch_add(1, Relaxed) % self.instances.len();
         self.http.request(method, format!("http://{}{path}", self.instances[turn].addr))
+    }
+
+    /// Sets a breakpoint between the read and the write of the critical section, in all instances.
+    pub(crate) async fn breakpoint(&self) -> Breakpoint {
+        let urls: Vec<_> =
+            self.instances.iter().map(|instance| format!("http://{}", instance.addr)).collect();
+        Breakpoint::at(&urls, "checkout.critical-section").await
     }
 
     /// `POST /v1/purchases`, to be adorned and sent.

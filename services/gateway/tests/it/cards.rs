@@ -56,23 +56,26 @@ testkit::for_each_engine! {
         gateway.stop().await;
     }
 
-    async fn card_slow_is_late_once_and_has_charged_long_before_it_answers(db: TestDb) {
-        let gateway = Gateway::start(&db).await;
-        let call = authorization("k-1", "p-1", "card_slow");
-        let asked = Instant::now();
-        let first = gateway.answer("/v1/authorizations", call.clone());
-        let second = async {
-            let charged = async || gateway.totals("p-1").await.map(drop);
-            testkit::eventually(Duration::from_secs(5), "the charge", charged).await;
-            let again = gateway.answer("/v1/authorizations", call.clone()).await;
-            (again, asked.elapsed())
-        };
-        let (first, (again, after)) = futures::join!(first, second);
+    async fn card_slow_is_late(db: TestDb) {
+        let (gateway, asked) = (Gateway::start(&db).await, Instant::now());
+        let first = gateway.authorize("k-1", "p-1", "card_slow").await;
         assert!(asked.elapsed() >= LATE);
-        assert!(after < LATE, "asking again does not wait: {after:?}");
-        assert_eq!((first.status.as_u16(), again.status.as_u16()), (201, 200));
-        assert_eq!(first.id(), again.id());
+        let again = gateway.authorize("k-1", "p-1", "card_slow").await;
+        assert_eq!((first.status.as_u16(), again.status.as_u16(), first.id()), (201, 200, again.id()));
         gateway.stop().await;
+    }
+
+    async fn card_slow_has_charged_before_it_answers_and_a_retry_does_not_wait(db: TestDb) {
+        // The first answer never comes during this test.
+        let gateway = Gateway::start_with(&db, Duration::from_secs(3600)).await;
+        let retry = testkit::eventually(Duration::from_secs(60), "the charge, and the answer to a retry", async || {
+            gateway.totals("p-1").await?;
+            Some(gateway.authorize("k-1", "p-1", "card_slow").await)
+        });
+        tokio::select! {
+            first = gateway.authorize("k-1", "p-1", "card_slow") => panic!("it was not late: {first:?}"),
+            again = retry => assert_eq!(again.status, 200),
+        }
     }
 
     async fn card_flaky_fails_before_charging_once_per_reference_also_across_a_restart(db: TestDb) {

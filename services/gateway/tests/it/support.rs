@@ -9,8 +9,8 @@ use service_kit::ServiceArgs;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
 
-/// How late `card_slow` answers here: clearly later than other cards, also on a busy machine.
-pub(crate) const LATE: Duration = Duration::from_millis(700);
+/// How late `card_slow` answers, unless a test chooses another time.
+pub(crate) const LATE: Duration = Duration::from_millis(300);
 
 pub(crate) struct Gateway {
     pub(crate) url: String,
@@ -21,9 +21,13 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     pub(crate) async fn start(db: &TestDb) -> Self {
+        Self::start_with(db, LATE).await
+    }
+
+    pub(crate) async fn start_with(db: &TestDb, late: Duration) -> Self {
         let shutdown = CancellationToken::new();
         let service = ServiceArgs { enable_faults: true, ..ServiceArgs::new("gateway-1", db.url()) };
-        let config = Config { service, late: LATE };
+        let config = Config { service, late };
         let running = start(config, shutdown.clone()).await.expect("starts");
         Self { url: format!("http://{}", running.addr), http: service_kit::http_client(), shutdown, running }
     }

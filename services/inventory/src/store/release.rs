@@ -134,15 +134,20 @@ impl Store {
 
     /// Ends at most `limit` holds whose time is over, and returns their stock. Returns how many there were.
     pub(crate) async fn expire(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<usize> {
+        let due = self.due_holds(now, limit).await?;
+        if due.is_empty() { Ok(0) } else { self.expire_if_placed(&due, now).await }
+    }
+
+    /// Returns at most `limit` placed holds whose time is over.
+    pub(super) async fn due_holds(&self, now: DateTime<Utc>, limit: u32) -> sqlx::Result<Vec<HoldId>> {
         // In the order of the ids, so that two instances that end the same holds cannot block each other.
         const DUE: &str =
             "select hold_id from hold where status = 'placed' and expires_at <= $1 order by hold_id limit $2";
-        let due: Vec<HoldId> = with_reader!(self.db, c => {
-            sqlx::query_scalar(DUE).bind(now).bind(i64::from(limit)).fetch_all(c).await
-        })?;
-        if due.is_empty() {
-            return Ok(0);
-        }
+        with_reader!(self.db, c => sqlx::query_scalar(DUE).bind(now).bind(i64::from(limit)).fetch_all(c).await)
+    }
+
+    /// Ends those of the holds that no other request has ended since they were found. Returns how many there were.
+    pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: DateTime<Utc>) -> sqlx::Result<usize> {
         let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
         let expire = self.db.write(|mut tx| async move {
             let lines: Vec<EndedLine> = with_tx!(tx, c => {

@@ -123,6 +123,26 @@ testkit::for_each_engine! {
         fixture.store.db.close().await;
     }
 
+    /// The worker's clock is ahead, so the hold can be confirmed and can expire at the same time.
+    async fn a_confirmation_and_the_expiry_race_for_a_hold_and_only_the_first_gets_it(db: TestDb) {
+        let fixture = Fixture::new(&db, 5).await;
+        let (store, later) = (&fixture.store, now() + Duration::from_secs(3600));
+        for id in ["confirmed-first", "expired-first"] {
+            assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
+        }
+        let due = store.due_holds(later, 10).await.expect("a look");
+        let [confirmed_first, expired_first] = &due[..] else { panic!("{due:?}") };
+
+        assert_eq!(store.confirm(confirmed_first).await.expect("a write").len(), 1);
+        assert_eq!(store.expire_if_placed(&due, later).await.expect("a write"), 1);
+        assert_eq!(store.confirm(expired_first).await.expect("a write"), []);
+
+        assert_eq!(fixture.read().await.available, 4, "only the expired hold has returned its seat");
+        assert_eq!(store.confirm(confirmed_first).await.expect("a write"), [], "it is confirmed once");
+        assert_eq!(store.due_holds(later, 10).await.expect("a look"), []);
+        store.db.close().await;
+    }
+
     async fn a_release_that_waited_for_its_hold_to_be_placed_releases_it(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
         let id = HoldId::parse("h").expect("an id");

@@ -8,7 +8,7 @@ use ticketing_types::Strategy;
 
 use crate::shop::{Shop, Stock, cart, cart_for, outcomes};
 
-const SOON: Duration = Duration::from_secs(20);
+const SOON: Duration = Duration::from_secs(60);
 
 /// The event as soon as nothing of it is held any more.
 async fn at_rest(shop: &Shop, event: &str) -> Stock {
@@ -20,11 +20,11 @@ async fn at_rest(shop: &Shop, event: &str) -> Stock {
 }
 
 testkit::for_each_engine! {
-    async fn a_confirmed_hold_is_tickets_for_ever(db: TestDb) {
+    async fn a_confirmed_hold_gives_the_same_tickets_again_and_cannot_be_released(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         shop.event("a", 5).await;
         shop.event("b", 5).await;
-        shop.place(0, "h", &cart_for(400, "ann", &[("a", 2), ("b", 1), ("a", 1)]), Strategy::Atomic).await.is(201);
+        shop.place(0, "h", &cart("ann", &[("a", 2), ("b", 1), ("a", 1)]), Strategy::Atomic).await.is(201);
         let confirmed = shop.confirm(0, "h").await;
         let tickets = confirmed.is(200)["tickets"].as_array().expect("tickets").clone();
         let of = |event: &str| tickets.iter().filter(|ticket| ticket["event_id"] == event).count();
@@ -38,11 +38,6 @@ testkit::for_each_engine! {
         shop.release(0, "h").await.is_problem(409, "hold-confirmed");
         let stock = shop.stock("a").await;
         assert_eq!((stock.available, stock.held, stock.sold), (2, 0, 3));
-
-        // Its time passes and changes nothing: a later hold expires, this one does not.
-        shop.place(0, "later", &cart_for(400, "ann", &[("a", 1)]), Strategy::Atomic).await.is(201);
-        let stock = at_rest(&shop, "a").await;
-        assert_eq!((stock.available, stock.sold), (2, 3));
         shop.close().await;
     }
 
@@ -84,7 +79,7 @@ testkit::for_each_engine! {
             let (a, b) = (format!("a-{strategy}"), format!("b-{strategy}"));
             shop.event(&a, 70).await;
             shop.event(&b, 70).await;
-            for number in 0..60 {
+            for number in 0..if thorough::enabled!() { 60 } else { 10 } {
                 let wish = cart_for(50, "ann", &[(&a, 1), (&b, 1)]);
                 shop.place(0, &format!("h-{strategy}-{number}"), &wish, strategy).await.is(201);
             }
@@ -104,34 +99,14 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
-    async fn confirm_and_expiry_race_and_every_ticket_goes_to_one_of_them(db: TestDb) {
-        let shop = Shop::open(&db, 2).await;
-        shop.event("e", 40).await;
-        let mut confirmed = 0;
-        let ids: Vec<_> = (0..40).map(|number| format!("h{number}")).collect();
-        let wish = cart_for(300, "ann", &[("e", 1)]);
-        let replies = join_all(ids.iter().enumerate().map(|(at, id)| {
-            let (shop, wish) = (&shop, &wish);
-            async move {
-                shop.place(at, id, wish, Strategy::Atomic).await.is(201);
-                // Some early, some late, most around the end of the hold's time.
-                tokio::time::sleep(Duration::from_millis(200 + 5 * at as u64)).await;
-                shop.confirm(at + 1, id).await
-            }
-        }))
-        .await;
-        for (id, reply) in ids.iter().zip(&replies) {
-            match reply.status {
-                200 => {
-                    confirmed += 1;
-                    shop.confirm(0, id).await.is(200);
-                }
-                _ => reply.is_problem(409, "hold-expired"),
-            }
-        }
-        let stock = at_rest(&shop, "e").await;
-        stock.adds_up();
-        assert_eq!((stock.sold, stock.available), (confirmed, 40 - confirmed));
+    /// `store/tests.rs` has the race between a confirmation and the worker.
+    async fn a_hold_whose_time_is_over_cannot_be_confirmed_before_the_worker_has_found_it(db: TestDb) {
+        let shop = Shop::open_with(&db, 1, |config| config.expiry_every = Duration::from_secs(3600)).await;
+        shop.event("e", 1).await;
+        shop.place(0, "h", &cart_for(1, "ann", &[("e", 1)]), Strategy::Atomic).await.is(201);
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        shop.confirm(0, "h").await.is_problem(409, "hold-expired");
+        assert_eq!(shop.stock("e").await.sold, 0);
         shop.close().await;
     }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::json;
-use testkit::TestDb;
+use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
 
-use crate::shop::{Shop, cart, cart_for, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
 
 /// Strategies that need nothing but this service.
 const LOCAL: [Strategy; 4] = [Strategy::None, Strategy::Process, Strategy::Atomic, Strategy::Optimistic];
@@ -126,17 +126,18 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 1).await;
         shop.event("e", 1).await;
         let wish = cart("ann", &[("e", 1)]);
-        let hung_up = shop.client
-            .put(format!("{}/v1/holds/h1", shop.urls[0]))
-            .header("lock-strategy", "process")
-            .header("fault", "inventory.critical-section=delay=1s")
-            .json(&wish)
-            .timeout(Duration::from_millis(300))
-            .send()
-            .await;
-        assert!(hung_up.is_err());
+        let stop = Breakpoint::at(&shop.urls, SECTION).await;
+        let hung_up = shop.place_behind(&stop, 0, "h1", &wish, Strategy::Process);
+        stop.reached_by(1).await;
+        hung_up.abort();
+        assert!(hung_up.await.is_err());
         // Its lock is not free until its write is done.
-        let next = shop.place(0, "h2", &cart("bob", &[("e", 1)]), Strategy::Process).await;
+        let bobs = cart("bob", &[("e", 1)]);
+        let (next, ()) = tokio::join!(shop.place(0, "h2", &bobs, Strategy::Process), async {
+            // The pause only gives a wrong instance time to end the section, or to let Bob in.
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            stop.release().await;
+        });
         next.is_problem(409, "sold-out");
         shop.place(0, "h1", &wish, Strategy::Process).await.is(200);
         let stock = shop.stock("e").await;

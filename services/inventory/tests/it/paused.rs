@@ -5,38 +5,32 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use guard::RivalArgs;
-use reqwest::Method;
-use testkit::{LockCluster, LockServer, eventually};
+use testkit::{Breakpoint, LockCluster, LockServer};
 use ticketing_types::Strategy;
 
-use crate::shop::{Reply, Shop, cart};
+use crate::shop::{Reply, SECTION, Shop, cart};
 
-const TRIES: u64 = 5;
-const SOON: Duration = Duration::from_secs(60);
+const EVENTS: u64 = 5;
 
-/// Pauses the holders of five events at the same time. Returns the answers to them, and how many tickets were sold twice.
-async fn holders_are_paused(shop: Shop, strategy: Strategy, pause: &str) -> (Vec<Reply>, i64) {
-    let fault = format!("inventory.critical-section=pause={pause}");
-    let headers = [("lock-strategy", strategy.name()), ("fault", &fault)];
-    let events: Vec<_> = (0..TRIES).map(|number| format!("{strategy}-{number}")).collect();
+/// Pauses the holders of five events until another instance has sold the ticket of each. Returns the answers to the holders,
+/// and how many tickets were sold twice.
+async fn holders_are_paused(shop: Shop, strategy: Strategy) -> (Vec<Reply>, i64) {
+    let events: Vec<_> = (0..EVENTS).map(|number| format!("{strategy}-{number}")).collect();
     for event in &events {
         shop.event(event, 1).await;
     }
-    let before = shop.fired(0).await;
-    let paused = join_all(events.iter().map(async |event| {
-        let tickets = cart("ann", &[(event, 1)]);
-        shop.send(0, Method::PUT, &format!("/v1/holds/{event}-paused"), &headers, Some(&tickets)).await
-    }));
-    let others = async {
-        let inside = async || (shop.fired(0).await == before + TRIES).then_some(());
-        eventually(SOON, "all holders are inside", inside).await;
-        join_all(events.iter().map(async |event| {
-            let id = format!("{event}-other");
-            shop.place(1, &id, &cart("bob", &[(event, 1)]), strategy).await.is(201);
-        }))
-        .await;
+    let stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
+    let pause = |event: &String| {
+        shop.place_behind(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy)
     };
-    let (replies, _) = tokio::join!(paused, others);
+    let paused: Vec<_> = events.iter().map(pause).collect();
+    stop.reached_by(EVENTS).await;
+    join_all(events.iter().map(async |event| {
+        shop.place(1, &format!("{event}-other"), &cart("bob", &[(event, 1)]), strategy).await.is(201);
+    }))
+    .await;
+    stop.release().await;
+    let replies: Vec<_> = join_all(paused).await.into_iter().map(|reply| reply.expect("no panic")).collect();
     let mut oversold = 0;
     for (event, reply) in events.iter().zip(&replies) {
         for (at, id) in ["other", "paused"].into_iter().enumerate() {
@@ -51,36 +45,45 @@ async fn holders_are_paused(shop: Shop, strategy: Strategy, pause: &str) -> (Vec
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_and_consul_never() {
+async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_never() {
     let Some(redis) = LockServer::start("redis").await else { return };
     let Some(etcd) = LockServer::start("etcd").await else { return };
-    let Some(consul) = LockServer::start("consul").await else { return };
-    let cluster = LockCluster::start(1).await;
-    let db = testkit::sqlite();
+    let (cluster, db) = (LockCluster::start(1).await, testkit::sqlite());
+    let rivals = RivalArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
     // Each strategy has its own instances, so that all pauses pass at the same time.
     let open = || {
         Shop::open_with(&db, 2, |config| {
             config.guard.cluster.lock_urls = cluster.urls();
             config.guard.session_ttl = Duration::from_secs(2);
-            config.guard.rivals = RivalArgs {
-                redis_url: Some(redis.url()),
-                etcd_urls: vec![etcd.url()],
-                consul_url: Some(consul.url()),
-            };
+            config.guard.rivals = rivals.clone();
         })
     };
     let unchecked = [Strategy::Redis, Strategy::RaftUnfenced].map(async |strategy| {
-        let (_, oversold) = holders_are_paused(open().await, strategy, "12s").await;
-        assert!(oversold >= 1, "{strategy} oversold in none of {TRIES} tries");
+        assert_eq!(holders_are_paused(open().await, strategy).await.1, EVENTS.cast_signed(), "{strategy}");
     });
-    // A session of Consul lives for 10 to 20 seconds.
-    let checked = [Strategy::Raft, Strategy::Etcd, Strategy::Consul].map(async |strategy| {
-        let (replies, oversold) = holders_are_paused(open().await, strategy, "25s").await;
-        assert_eq!(oversold, 0, "{strategy}");
-        for reply in replies {
-            reply.is_problem(409, "stale-fencing-token");
-        }
-    });
+    let checked =
+        [Strategy::Raft, Strategy::Etcd].map(async |strategy| never_oversells(open().await, strategy).await);
     tokio::join!(join_all(unchecked), join_all(checked));
     cluster.shutdown().await;
+}
+
+/// A session of Consul lives for 10 to 20 seconds, whatever its client asks for.
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_long_pause_consul_never_oversells() {
+    let Some(consul) = LockServer::start("consul").await else { return };
+    let db = testkit::sqlite();
+    let shop = Shop::open_with(&db, 2, |config| {
+        config.guard.rivals.consul_url = Some(consul.url());
+        config.guard.lock_wait = Duration::from_secs(60);
+    });
+    never_oversells(shop.await, Strategy::Consul).await;
+}
+
+async fn never_oversells(shop: Shop, strategy: Strategy) {
+    let (replies, oversold) = holders_are_paused(shop, strategy).await;
+    assert_eq!(oversold, 0, "{strategy}");
+    for reply in replies {
+        reply.is_problem(409, "stale-fencing-token");
+    }
 }

@@ -1,18 +1,20 @@
 //! The race itself, on two instances over one database.
 
-use testkit::TestDb;
+use futures::future::join_all;
+use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
 
-use crate::shop::{Shop, outcomes};
+use crate::shop::{SECTION, Shop, cart, outcomes};
 
 const CAPACITY: u32 = 20;
 const BUYERS: usize = 150;
+const ROUNDS: usize = if thorough::enabled!() { 3 } else { 1 };
 
 testkit::for_each_engine! {
     async fn strategies_that_promise_keep_their_promise_without_a_lock(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
-            for round in 0..3 {
+            for round in 0..ROUNDS {
                 let event = format!("e-{strategy}-{round}");
                 shop.event(&event, CAPACITY).await;
                 let replies = shop.burst(&event, BUYERS, strategy).await;
@@ -29,7 +31,7 @@ testkit::for_each_engine! {
 
     async fn a_mutex_is_right_while_there_is_one_instance(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
-        for round in 0..3 {
+        for round in 0..ROUNDS {
             let event = format!("e-{round}");
             shop.event(&event, CAPACITY).await;
             let replies = shop.burst(&event, BUYERS, Strategy::Process).await;
@@ -45,20 +47,24 @@ testkit::for_each_engine! {
     async fn without_a_lock_the_race_is_real_and_its_damage_is_counted(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::None, Strategy::Process] {
-            let mut oversold = 0;
-            for round in 0..3 {
-                let event = format!("e-{strategy}-{round}");
-                shop.event(&event, CAPACITY).await;
-                let replies = shop.burst(&event, BUYERS, strategy).await;
-                let counts = outcomes(&replies);
-                let holds = *counts.get("201").unwrap_or(&0) as i64;
-                let stock = shop.stock(&event).await;
-                // How much goes wrong is up to the machine; that every ticket is counted is not.
-                assert_eq!((stock.sold, stock.held), (holds, 0), "{counts:?}");
-                assert_eq!(stock.oversold, (holds - i64::from(CAPACITY)).max(0));
-                oversold += stock.oversold;
+            let event = format!("e-{strategy}");
+            shop.event(&event, CAPACITY).await;
+            // One buyer at each instance reads the same stock, so that at least one write is lost.
+            let stop = Breakpoint::at(&shop.urls, SECTION).await;
+            let ids = [0, 1].map(|at| format!("{event}-early-{at}"));
+            let early = [0, 1].map(|at| shop.place_behind(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
+            stop.reached_by(2).await;
+            stop.release().await;
+            for (id, reply) in ids.iter().zip(join_all(early).await) {
+                reply.expect("no panic").is(201);
+                shop.confirm(0, id).await.is(200);
             }
-            assert!(oversold > 0, "{strategy} oversold nothing in three bursts");
+            let counts = outcomes(&shop.burst(&event, BUYERS, strategy).await);
+            let (holds, stock) = (2 + counts["201"] as i64, shop.stock(&event).await);
+            // How much goes wrong in the burst is up to the machine; that every ticket is counted is not.
+            assert_eq!((stock.sold, stock.held), (holds, 0), "{counts:?}");
+            assert_eq!(stock.oversold, holds - i64::from(CAPACITY));
+            assert!(stock.oversold > 0, "{strategy}");
         }
         shop.close().await;
     }

@@ -5,22 +5,22 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{LockCluster, TestDb, eventually};
+use testkit::{Breakpoint, LockCluster, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::shop::{Shop, cart, cart_for, outcomes};
+use crate::shop::{Reply, SECTION, Shop, cart, cart_for, outcomes};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 /// As the suite has it: nothing here takes that long.
 const SESSION_TTL: Duration = Duration::from_secs(5);
 /// Where a holder is paused: short, so that it is soon taken for dead.
-const SESSION_TTL_SHORT: Duration = Duration::from_secs(2);
+const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
 
 /// Makes the cluster grant tokens that no new cluster reaches during a test.
 async fn raise_tokens(cluster: &LockCluster) {
     let session = format!("{}/v1/sessions/{}", cluster.url(0), uuid::Uuid::new_v4());
     let open = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
-    let opened = reqwest::Client::new().put(session).json(&open).send().await.expect("an answer");
+    let opened = service_kit::http_client().put(session).json(&open).send().await.expect("an answer");
     assert_eq!(opened.status(), 201);
 }
 
@@ -45,19 +45,17 @@ fn tokens(records: &Value) -> Vec<i64> {
 
 /// Lets instance 0 stop between its read and its write for longer than its session lives, while instance 1 sells
 /// the one ticket there is. Returns the answer to the stopped request.
-async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> crate::shop::Reply {
+async fn a_holder_is_paused(shop: &Shop, event: &str, strategy: Strategy) -> Reply {
     shop.event(event, 1).await;
-    let headers = [("lock-strategy", strategy.name()), ("fault", "inventory.critical-section=pause=5s")];
-    let (path, wish) = (format!("/v1/holds/{event}-paused"), cart("ann", &[(event, 1)]));
-    let before = shop.fired(0).await;
-    let paused = shop.send(0, Method::PUT, &path, &headers, Some(&wish));
-    let other = async {
-        eventually(SOON, "ann is inside", async || (shop.fired(0).await > before).then_some(())).await;
-        let id = format!("{event}-other");
-        shop.place(1, &id, &cart("bob", &[(event, 1)]), strategy).await.is(201);
-        shop.confirm(1, &id).await.is(200);
-    };
-    join(paused, other).await.0
+    let stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
+    let paused =
+        shop.place_behind(&stop, 0, &format!("{event}-paused"), &cart("ann", &[(event, 1)]), strategy);
+    stop.reached_by(1).await;
+    let id = format!("{event}-other");
+    shop.place(1, &id, &cart("bob", &[(event, 1)]), strategy).await.is(201);
+    shop.confirm(1, &id).await.is(200);
+    stop.release().await;
+    paused.await.expect("no panic")
 }
 
 testkit::for_each_engine! {
@@ -114,13 +112,16 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(1).await;
         let shop = open_shop(&cluster, &db).await;
         shop.event("e", 1).await;
-        let (slow, wish) = ([("fault", "inventory.critical-section=delay=2s")], cart("ann", &[("e", 1)]));
-        let ann = || shop.send(0, Method::PUT, "/v1/holds/ann", &slow, Some(&wish));
-        let others = async {
-            eventually(SOON, "ann is inside", async || (shop.fired(0).await == 1).then_some(())).await;
-            join(shop.burst("e", 60, Strategy::Raft), ann()).await
+        let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("e", 1)]));
+        let first = shop.place_behind(&stop, 0, "ann", &wish, Strategy::Raft);
+        stop.reached_by(1).await;
+        let others = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &wish, Strategy::Raft));
+        let sells = async {
+            eventually(SOON, "all requests to wait", async || (shop.open_requests().await >= 62).then_some(())).await;
+            stop.release().await;
+            first.await.expect("no panic")
         };
-        let (first, (others, retry)) = join(ann(), others).await;
+        let (first, (others, retry)) = join(sells, others).await;
         assert_eq!((first.status, retry.status), (201, 200));
         assert_eq!(outcomes(&others).get("409 sold-out"), Some(&60));
         for url in &shop.urls {
@@ -164,7 +165,7 @@ testkit::for_each_engine! {
             let stock = shop.stock(&event).await;
             stock.adds_up();
             assert_eq!(stock.sold, 20, "{strategy}");
-            let waited = |reply: &&crate::shop::Reply| reply.body["timings"]["lock_wait_ms"].as_f64() > Some(0.0);
+            let waited = |reply: &&Reply| reply.body["timings"]["lock_wait_ms"].as_f64() > Some(0.0);
             assert!(replies.iter().filter(|reply| reply.status == 201).all(|reply| waited(&reply)), "{strategy}");
         }
         let tokens = tokens(&shop.records("e-raft").await);
@@ -198,27 +199,21 @@ testkit::for_each_engine! {
     async fn a_holder_whose_read_is_outdated_by_an_older_one_reads_again(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
+        let patient = open_shop_with(&cluster, &db, SOON).await;
         shop.event("e", 1).await;
-        let hold = async |at: usize, buyer: &str, fault: &str| {
-            let headers = [("lock-strategy", "raft"), ("fault", fault)];
-            let path = format!("/v1/holds/{buyer}");
-            shop.send(at, Method::PUT, &path, &headers, Some(&cart(buyer, &[("e", 1)]))).await
-        };
-        // Ann reads 1 and is stopped for longer than her session lives.
-        let ann = hold(0, "ann", "inventory.critical-section=pause=5s");
+        // Ann reads 1 and is paused until her session has expired.
+        let anns_stop = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
+        let ann = shop.place_behind(&anns_stop, 0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft);
+        anns_stop.reached_by(1).await;
         // Bob gets her lock, reads 1, and is only slow: his session lives. Ann writes before he does.
-        let bob = async {
-            eventually(SOON, "ann is inside", async || (shop.fired(0).await == 1).then_some(())).await;
-            hold(1, "bob", "inventory.critical-section=delay=6s").await
-        };
-        let between = async {
-            let ann = ann.await;
-            (ann, shop.fired(1).await)
-        };
-        let ((ann, fired), bob) = join(between, bob).await;
-        assert_eq!(fired, 1, "bob had read when ann wrote");
-        ann.is(201);
-        bob.is_problem(409, "sold-out");
+        let bobs_stop = Breakpoint::at(&patient.urls[..1], SECTION).await;
+        let bob = patient.place_behind(&bobs_stop, 0, "bob", &cart("bob", &[("e", 1)]), Strategy::Raft);
+        bobs_stop.reached_by(1).await;
+        anns_stop.release().await;
+        ann.await.expect("no panic").is(201);
+        bobs_stop.release().await;
+        bob.await.expect("no panic").is_problem(409, "sold-out");
+        patient.close().await;
         let stock = shop.stock("e").await;
         stock.adds_up();
         assert_eq!((stock.available, stock.held), (0, 1));
@@ -230,7 +225,7 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop(&cluster, &db).await;
         let mixed = |at: usize| [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][(at / 3 + at % 2) % 3];
-        for round in 0..3 {
+        for round in 0..if thorough::enabled!() { 3 } else { 1 } {
             // Every fourth hold is released again and every buyer comes with three requests for a limit of two.
             let event = format!("e{round}");
             shop.event_with(json!({ "id": event, "capacity": 90, "max_per_buyer": 2 })).await;

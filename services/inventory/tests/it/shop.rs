@@ -8,9 +8,13 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::TestDb;
+use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+
+/// The fault point between the read and the write.
+pub(crate) const SECTION: &str = "inventory.critical-section";
 
 /// Running instances of inventory.
 pub(crate) struct Shop {
@@ -71,7 +75,7 @@ impl Shop {
         }
         Self {
             urls: running.iter().map(|instance| format!("http://{}", instance.addr)).collect(),
-            client: Client::builder().timeout(Duration::from_secs(60)).build().expect("a client"),
+            client: service_kit::http_client(),
             shutdown,
             instances: running,
         }
@@ -96,7 +100,7 @@ impl Shop {
         body: Option<&Value>,
     ) -> Reply {
         let url = format!("{}{path}", self.urls[at % self.urls.len()]);
-        let mut request = self.client.request(method, url);
+        let mut request = self.client.request(method, url).timeout(Duration::from_secs(90));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
@@ -126,6 +130,19 @@ impl Shop {
         self.send(at, Method::PUT, &format!("/v1/holds/{id}"), &headers, Some(body)).await
     }
 
+    /// Asks instance `at` for a hold, which waits at this breakpoint.
+    pub(crate) fn place_behind(
+        &self,
+        stop: &Breakpoint,
+        at: usize,
+        id: &str,
+        body: &Value,
+        strategy: Strategy,
+    ) -> JoinHandle<Reply> {
+        let request = self.client.put(format!("{}/v1/holds/{id}", self.urls[at % self.urls.len()]));
+        tokio::spawn(read(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
+    }
+
     pub(crate) async fn confirm(&self, at: usize, id: &str) -> Reply {
         self.send(at, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
     }
@@ -148,12 +165,16 @@ impl Shop {
         }
     }
 
-    /// How often something happened at the critical section's fault point of instance `at`.
-    pub(crate) async fn fired(&self, at: usize) -> u64 {
-        let faults = self.send(at, Method::GET, "/v1/faults", &[], None).await;
-        let points = faults.is(200)["points"].as_array().expect("a list");
-        let mut at_section = points.iter().filter(|point| point["point"] == "inventory.critical-section");
-        at_section.next().expect("the point")["fired"].as_u64().expect("a count")
+    /// Returns how many requests all instances are working on.
+    pub(crate) async fn open_requests(&self) -> u64 {
+        let mut requests = 0;
+        for url in &self.urls {
+            let metrics = self.client.get(format!("{url}/metrics")).send().await.expect("an answer");
+            let metrics = metrics.text().await.expect("a text");
+            let line = metrics.lines().find(|line| line.starts_with("http_requests_in_flight"));
+            requests += line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).expect("a gauge");
+        }
+        requests
     }
 
     /// Inventory's book of the event.

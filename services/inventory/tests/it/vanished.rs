@@ -45,6 +45,7 @@ async fn relay(mut client: TcpStream, mut server: TcpStream, words: &str) -> io:
     copy(&mut requests, &mut sink()).await
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn row_and_advisory_answer_503_if_the_host_vanishes_at_the_lock_the_read_or_the_write() {
     let statements = ["lock_timeout", "held_or_owned", "update event set available"];
