@@ -61,6 +61,7 @@ async fn pauses(
     assert_eq!(audit.sold, 1 + strategies.len() as i64);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_ready() {
     let Some(db) = testkit::own_postgres().await else { return };

@@ -9,13 +9,13 @@ use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::door::{WITHIN, assert_kept};
 use crate::support::{Crowd, Door, Manner, free_ports, order, program};
 
-const CAPACITY: u32 = 60;
-const BUYERS: u32 = 200;
+const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };
+const BUYERS: u32 = if thorough::enabled!() { 200 } else { 60 };
 /// Kill everything after this many sales.
-const SALES: u64 = 15;
+const SALES: u64 = if thorough::enabled!() { 15 } else { 5 };
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
 /// How long the suite holds the seats of a purchase.
@@ -59,16 +59,17 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let late = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
     let late = Crowd::release(&door.shop, late.collect(), Manner::UntilKnown);
     assert_allowed(&late.records().await);
-    let audit = door.at_rest(&event, Duration::from_secs(30)).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(CAPACITY));
     let charges = door.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
     assert_every_sale_stands(&door, &[seen, told].concat(), SALES).await;
 
-    assert!(program.terminate(Duration::from_secs(5)).await.success());
+    assert!(program.terminate(WITHIN).await.success());
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     service_kit::limits::raise_nofile();
@@ -110,7 +111,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
         (BUYERS as usize, rejected, BUYERS as usize + rejected)
     );
     assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
-    assert!(program.terminate(Duration::from_secs(5)).await.success());
+    assert!(program.terminate(WITHIN).await.success());
 }
 
 /// All test cards, so that the crash finds payments in every state.

@@ -3,7 +3,6 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use std::time::Duration;
 
 use testkit::Program;
 use tokio::process::Command;
@@ -21,13 +20,14 @@ async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: 
     let mut shop = Program::spawn("last-ticket", command).unwrap();
     shop.ready(READY_WITHIN).await;
     work(Door::at(&ports)).await;
-    assert!(shop.terminate(Duration::from_secs(10)).await.success());
+    assert!(shop.terminate(READY_WITHIN).await.success());
 }
 
 fn names_in(dir: &Path) -> Vec<OsString> {
     dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect()
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_folder_can_have_any_name() {
     let names: [&[u8]; 2] = [b"file:a %41 #b", b" what?mode=ro#%41\n\xff\xfe "];

@@ -7,12 +7,12 @@ use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::{AllInOne, Crowd, Manner, order};
 
 const BUYERS: u32 = 50;
-const REPETITIONS: u32 = 200;
+const REPETITIONS: u32 = if thorough::enabled!() { 200 } else { 4 };
 /// Repetitions that run at the same time: different events wait for different locks.
 const AT_ONCE: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_ticket_is_sold_once_200_times_out_of_200() {
+async fn the_last_ticket_is_sold_once_in_each_repetition() {
     let suite = AllInOne::on_sqlite().await;
     sells_the_last_ticket_once(&suite, BUYERS, REPETITIONS).await;
     suite.stop().await;

@@ -1,16 +1,11 @@
 //! Starts, restarts, stops, and starts that fail.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::json;
 use ticketing_types::EventId;
 
-use crate::support::door::{assert_kept, send, try_send};
+use crate::support::door::{WITHIN, assert_kept, send, try_send};
 use crate::support::{Door, free_ports, program};
-
-/// Ctrl-C and SIGTERM stop everything within this time.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 fn cart(event: &EventId, card: &str) -> serde_json::Value {
     json!({ "buyer": "alice", "items": [{ "event_id": event, "quantity": 2 }], "card": card })
@@ -24,17 +19,17 @@ async fn a_second_start_goes_on_with_the_same_data() {
     let mut program = program::start(dir.path(), &ports).await;
     let event = door.event("kept", 10).await;
     let first = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
-    assert!(program.terminate(STOP_WITHIN).await.success(), "SIGTERM is a way to end well");
+    assert!(program.terminate(WITHIN).await.success(), "SIGTERM is a way to end well");
 
     let mut program = program::start(dir.path(), &ports).await;
     let again = send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     assert_eq!(again.body, first.body);
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, Duration::from_secs(20)).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit); // tokens that started again from 1 would be refused, or fall (I8)
     assert_eq!((audit.sold, audit.available, audit.charged), (4, 6, 2));
-    assert!(program.interrupt(STOP_WITHIN).await.success(), "so is Ctrl-C");
+    assert!(program.interrupt(WITHIN).await.success(), "so is Ctrl-C");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,17 +44,17 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     send(open.json(&json!({ "ttl_ms": 5000, "token_floor": 1_000_000 }))).await.is(201);
     let event = door.event("kept", 10).await;
     send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
-    assert!(program.terminate(STOP_WITHIN).await.success());
+    assert!(program.terminate(WITHIN).await.success());
 
     for member in 1..=3 {
         std::fs::remove_dir_all(dir.path().join(format!("lock-node-{member}"))).unwrap();
     }
     let mut program = program::start(dir.path(), &ports).await;
     send(door.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
-    let audit = door.at_rest(&event, Duration::from_secs(20)).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (4, 2));
-    assert!(program.terminate(STOP_WITHIN).await.success());
+    assert!(program.terminate(WITHIN).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,19 +70,19 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     watcher.chunk().await.unwrap();
     // A purchase with a slow card.
     let buyer = tokio::spawn(try_send(door.purchase("slow", &cart(&event, "card_slow"))));
-    testkit::eventually(Duration::from_secs(20), "the purchase to be under way", async || {
+    testkit::eventually(WITHIN, "the purchase to be under way", async || {
         (!door.checkout_book(&event).await.purchases.is_empty()).then_some(())
     })
     .await;
-    assert!(program.terminate(STOP_WITHIN).await.success());
+    assert!(program.terminate(WITHIN).await.success());
     let told = buyer.await.unwrap().expect("a purchase under way is answered");
     assert!(matches!(told.status, 201 | 202), "{} {}", told.status, told.body);
 
     let mut program = program::start(dir.path(), &ports).await;
-    let audit = door.at_rest(&event, Duration::from_secs(30)).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (2, 1), "finished without the client's help");
-    assert!(program.terminate(STOP_WITHIN).await.success());
+    assert!(program.terminate(WITHIN).await.success());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

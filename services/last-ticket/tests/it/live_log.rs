@@ -38,6 +38,7 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     suite.stop().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_its_followers_has_no_majority() {
     let suite = AllInOne::on_sqlite().await;

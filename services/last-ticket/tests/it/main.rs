@@ -1,4 +1,4 @@
-//! End-to-end tests. Each test starts the whole shop on free ports, buys tickets over HTTP, stops or kills parts of it, and
+//! End-to-end tests. A test starts the whole shop on free ports, buys tickets over HTTP, stops or kills parts of it, and
 //! then reads the audit. Nothing is mocked.
 //!
 //! | file | what it tests |
@@ -7,7 +7,7 @@
 //! | [`retry_storm`] | the same purchase several times under one key |
 //! | [`three_locks`] | what the locks of checkout, inventory and billing prevent, each by itself |
 //! | [`mixed`] | buyers with different strategies on one event |
-//! | [`last_ticket`] | one seat, fifty buyers, two hundred times |
+//! | [`last_ticket`] | one seat and fifty buyers, again and again |
 //! | [`postgres`] | these three on PostgreSQL, also with other settings and with sessions that end |
 //! | [`cannot_write`] | a standby, a read-only database, a full disk |
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
@@ -22,14 +22,10 @@
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
 //! | [`money`] | a card processor that is slow or ends an authorization, and errors after a commit |
 //! | [`audit`] | the audit after each edit of the databases, and during a sale |
-//! | [`carts`] | carts with the same events in opposite orders |
-//! | [`limit`] | one buyer, many purchases, a limit |
-//! | [`bad_input`] | invalid requests |
-//! | [`typed_input`] | requests as people write them |
+//! | [`requests`] | invalid and mistyped requests, keys, carts and limits, in one shared shop |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
 //! | [`presenter_link`] | the link that the front door prints |
 //! | [`api_document`] | the front door's OpenAPI document and its examples |
-//! | [`keys`] | the `Idempotency-Key` |
 //! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
 //! | [`labs`] | the labs of the workshop |
@@ -43,18 +39,14 @@
 
 mod api_document;
 mod audit;
-mod bad_input;
 mod cannot_write;
-mod carts;
 mod crash;
 mod database_urls;
 mod endings;
 mod exercise;
-mod keys;
 mod labs;
 mod last_ticket;
 mod lifecycle;
-mod limit;
 mod live_log;
 mod lock_token;
 mod mixed;
@@ -69,6 +61,7 @@ mod presenter_link;
 mod processes;
 mod public_port;
 mod releases;
+mod requests;
 mod resale;
 mod retry_storm;
 mod scene;
@@ -77,4 +70,3 @@ mod starts;
 mod support;
 mod three_locks;
 mod traces;
-mod typed_input;

@@ -2,25 +2,25 @@
 //! that promise together. `MIXED_ROUNDS=20` repeats it that often.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use testkit::{LockServer, TestDb};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::door::{WITHIN, assert_kept};
 use crate::support::{AllInOne, Crowd, Manner, order};
 
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.
-const SEATS: u32 = 105;
-const BUYERS: u32 = 150;
-const ROUNDS: u32 = 3;
+const SEATS: u32 = BUYERS * 7 / 10;
+const BUYERS: u32 = if thorough::enabled!() { 150 } else { 30 };
+const ROUNDS: u32 = if thorough::enabled!() { 3 } else { 1 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn buyers_with_different_strategies_are_sold_every_seat_once() {
     sells_every_seat_once(AllInOne::on_sqlite().await).await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_buyers_with_different_strategies_are_sold_every_seat_once() {
     if let Some(suite) = AllInOne::on_postgres().await {
@@ -50,7 +50,7 @@ async fn sells_every_seat_once(suite: AllInOne) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
         assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
-        let audit = suite.door.at_rest(&event, Duration::from_secs(30)).await;
+        let audit = suite.door.at_rest(&event, WITHIN).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
@@ -85,6 +85,7 @@ impl Rivals {
 }
 
 testkit::for_each_engine! {
+    #[thorough::only]
     async fn no_pair_of_correct_strategies_refuses_a_buyer_or_counts_a_stale_token(db: TestDb) {
         let Some(rivals) = Rivals::start().await else { return };
         let (suite, strategies) = rivals.suite(db).await;
@@ -112,7 +113,7 @@ async fn pair_sells_every_seat_at_once(suite: &AllInOne, pair: [Strategy; 2]) {
         "{event}: {:?}",
         outcomes(&records)
     );
-    let audit = suite.door.at_rest(&event, Duration::from_secs(30)).await;
+    let audit = suite.door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
 }

@@ -50,7 +50,8 @@ async fn an_error_after_a_commit_and_a_slow_processor_still_sell_the_seat_once()
     ];
     let errors = points.iter().flat_map(|point| [400, 503].map(|status| format!("{point}=error={status}")));
     // The second one is slower than a claim of billing and than a call of checkout.
-    let slow = ["1s", "6s"].map(|time| format!("gateway.before-charge=delay={time}"));
+    let times = if thorough::enabled!() { &["1s", "6s"][..] } else { &["1s"] };
+    let slow = times.iter().map(|time| format!("gateway.before-charge=delay={time}"));
     join_all(errors.chain(slow).enumerate().map(async |(number, fault)| {
         let event = door.event(&format!("e{number}"), 1).await;
         let first = send(buy(door, event.as_str(), &event, "card_ok").header("fault", &fault)).await;

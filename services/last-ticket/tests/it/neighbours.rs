@@ -1,7 +1,5 @@
 //! One buyer does not harm the others, and leaves nothing behind. `mixed.rs` has buyers with different strategies.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::{Value, json};
 use testkit::{TestDb, eventually};
@@ -10,9 +8,7 @@ use ticketing_types::{Buyer, PaymentId, idempotency};
 use crate::audit::tables::Connection;
 use crate::scene;
 use crate::support::AllInOne;
-use crate::support::door::{Door, assert_kept, cart, send, try_send};
-
-const WITHIN: Duration = Duration::from_secs(20);
+use crate::support::door::{Door, WITHIN, assert_kept, cart, send, try_send};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {
@@ -67,6 +63,8 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
     send(buy("stranger", &both)).await.is(201);
 }
 
+/// The front door's `votes.rs` tests the rule itself. Only a full vote shows that the rule gets the connection of each voter.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
     let suite = AllInOne::on_sqlite().await;

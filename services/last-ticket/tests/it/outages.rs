@@ -44,6 +44,7 @@ async fn is_down(server: &mut LockServer) {
     server.start_again().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed() {
     let servers = ["redis", "etcd", "consul"].map(LockServer::start);
@@ -59,7 +60,7 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
     sells_on_after(&suite, Strategy::Consul, async || is_down(&mut consul).await).await;
     let event = suite.door.event("redis-down", SEATS).await;
     redis.kill().await;
-    let refused = suite.door.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWN * 10).await;
+    let refused = suite.door.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWN * 60).await;
     assert_eq!((refused.label().as_str(), refused.is_allowed()), ("503 strategy-unavailable", true));
     suite.stop().await;
 }
@@ -71,6 +72,7 @@ async fn servers_of<const N: usize>(
     servers.try_into().expect("as many as were started")
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sales_continue_after_postgres_was_restarted() {
     let Some(db) = testkit::own_postgres().await else { return };

@@ -53,6 +53,7 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     assert!(dropped > Some(0), "{metrics}");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

@@ -1,17 +1,14 @@
-//! The same burst with every strategy. Those that promise to sell each seat once do. The others oversell, without any
-//! artificial delay.
-
-use std::time::Duration;
+//! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
+use testkit::eventually;
 use ticketing_types::Strategy;
 
-use crate::support::AllInOne;
+use crate::support::door::{WITHIN, cart, send};
+use crate::support::{AllInOne, Door};
 
-const CAPACITY: u32 = 20;
-const BUYERS: u32 = 150;
-/// Rounds until the race must have happened.
-const ROUNDS: u64 = 5;
+const CAPACITY: u32 = if thorough::enabled!() { 20 } else { 10 };
+const BUYERS: u32 = if thorough::enabled!() { 150 } else { 50 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raft_atomic_and_optimistic_sell_every_seat_once() {
@@ -22,17 +19,24 @@ async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     suite.stop().await;
 }
 
+/// No breakpoint and no delay helps here, because the race must be real. It almost always happens in the first round.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lock_the_same_burst_oversells() {
-    let suite = AllInOne::on_sqlite().await;
-    oversells(&suite, Strategy::None, CAPACITY, BUYERS).await;
+async fn without_a_lock_the_same_burst_oversells_without_any_help() {
+    let (suite, mut seed) = (AllInOne::on_sqlite().await, 0);
+    let report = eventually(5 * WITHIN, "a round that oversells", async || {
+        seed += 1;
+        Some(run(&suite, Strategy::None, CAPACITY, BUYERS, seed).await).filter(|report| report.oversold > 0)
+    })
+    .await;
+    assert_eq!(report.fault, None, "nothing was added to make it fail");
+    assert_eq!(report.verdict, StrategyVerdict::RaceReproduced, "{}", report.reason);
     suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_in_each_process_does_not_help_two_processes() {
     let suite = AllInOne::on_sqlite().await;
-    oversells(&suite, Strategy::Process, CAPACITY, BUYERS).await;
+    oversells(&suite.door, Strategy::Process).await;
     suite.stop().await;
 }
 
@@ -55,18 +59,23 @@ pub(crate) async fn sells_every_seat_once(suite: &AllInOne, strategy: Strategy, 
     assert!(report.outcomes.keys().all(|label| expected(label)), "{strategy}: {:?}", report.outcomes);
 }
 
-/// Repeats rounds until the race happens.
-pub(crate) async fn oversells(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
-    for seed in 1..=ROUNDS {
-        let report = run(suite, strategy, capacity, buyers, seed).await;
-        eprintln!("{strategy}, round {seed}: {}", report.reason);
-        assert_eq!(report.fault, None, "nothing was added to make it fail");
-        if report.oversold > 0 {
-            assert_eq!(report.verdict, StrategyVerdict::RaceReproduced, "{}", report.reason);
-            return;
-        }
+/// Holds the buyers of the last seat until two of them have read that it is free. Then lets them write.
+pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
+    let event = door.event(&format!("oversold-{strategy}"), 1).await;
+    let stop = door.breakpoint("inventory.critical-section").await;
+    // Enough for both instances of inventory to get one.
+    let buyers = ["ana", "ben", "cem", "dan", "eva", "fay"].map(|buyer| {
+        let purchase = door.purchase(event.as_str(), &cart(buyer, "card_ok", &[event.as_str()]));
+        tokio::spawn(send(stop.holds(purchase).header("lock-strategy", strategy.name())))
+    });
+    stop.reached_by(2).await;
+    stop.release().await;
+    let mut tickets = 0;
+    for buyer in buyers {
+        tickets += i64::from(buyer.await.unwrap().status == 201);
     }
-    panic!("{strategy} oversold in none of {ROUNDS} rounds");
+    assert!(tickets >= 2, "{strategy} sold {tickets} tickets");
+    assert_eq!(door.at_rest(&event, WITHIN).await.oversold, tickets - 1, "{strategy}");
 }
 
 async fn run(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, seed: u64) -> RoundReport {
@@ -75,7 +84,7 @@ async fn run(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, s
         capacity,
         buyers,
         storm: None,
-        rest_timeout: Duration::from_secs(60),
+        rest_timeout: WITHIN,
         ..Plan::new(RunId::named(strategy.name()), strategy)
     };
     round::run(&suite.door.shop, &plan, &Progress::default()).await.expect("a round")

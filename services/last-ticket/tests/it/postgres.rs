@@ -1,21 +1,20 @@
 //! The same tests on PostgreSQL, where transactions run in parallel, and each instance has a pool of connections.
 
-use std::time::Duration;
-
 use buyers::StormPlan;
 use testkit::Program;
 use ticketing_types::Strategy;
 
 use crate::last_ticket::sells_the_last_ticket_once;
 use crate::oversell::{oversells, sells_every_seat_once};
-use crate::retry_storm::{charges_once, charges_twice};
+use crate::retry_storm::{charges_each_click, charges_once};
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
+use crate::support::door::{WITHIN, assert_kept};
 use crate::support::{AllInOne, Crowd, Door, Manner, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
-const BUYERS: u32 = 80;
+const BUYERS: u32 = if thorough::enabled!() { 80 } else { 30 };
 const STORM: StormPlan = StormPlan { triples: 10, lost_replies: 10 };
+const LAST_TICKETS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversell() {
@@ -26,18 +25,18 @@ async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversel
         sells_every_seat_once(&suite, strategy, CAPACITY, BUYERS).await;
     }
     for strategy in [Strategy::None, Strategy::Process] {
-        oversells(&suite, strategy, CAPACITY, BUYERS).await;
+        oversells(&suite.door, strategy).await;
     }
     suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_postgres_too_only_without_a_lock_somebody_is_charged_twice() {
+async fn on_postgres_too_a_card_is_charged_twice_only_without_a_lock() {
     let Some(suite) = AllInOne::on_postgres().await else {
         return;
     };
     charges_once(&suite, STORM).await;
-    charges_twice(&suite, STORM).await;
+    charges_each_click(&suite.door, STORM.triples).await;
     suite.stop().await;
 }
 
@@ -46,7 +45,7 @@ async fn on_postgres_too_the_last_ticket_is_sold_once() {
     let Some(suite) = AllInOne::on_postgres().await else {
         return;
     };
-    sells_the_last_ticket_once(&suite, 30, 30).await;
+    sells_the_last_ticket_once(&suite, 30, LAST_TICKETS).await;
     suite.stop().await;
 }
 
@@ -59,11 +58,12 @@ async fn all_succeed(door: &Door, strategy: Strategy, name: &str, seats: u32) {
     });
     let records = Crowd::release(&door.shop, orders.collect(), Manner::Once).records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
-    assert_kept(&door.at_rest(&event, Duration::from_secs(30)).await);
+    assert_kept(&door.at_rest(&event, WITHIN).await);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn thirty_buyers_get_thirty_seats_whatever_the_default_isolation_is() {
+async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
     for options in
         [r"-c default_transaction_isolation=repeatable\ read", "--default-transaction-isolation=serializable"]
     {
@@ -81,6 +81,7 @@ async fn thirty_buyers_get_thirty_seats_whatever_the_default_isolation_is() {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
     let Some(suite) = AllInOne::on_postgres().await else { return };

@@ -10,18 +10,19 @@ use testkit::{eventually, wait_ready};
 use ticketing_types::Strategy;
 
 use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::assert_kept;
+use crate::support::door::{WITHIN, assert_kept};
 use crate::support::program::READY_WITHIN;
 use crate::support::programs::{HOSTS, Name, Programs, Wiring};
 use crate::support::{Crowd, Manner, order};
 
-const CAPACITY: u32 = 25;
-const BUYERS: u32 = 60;
+const CAPACITY: u32 = if thorough::enabled!() { 25 } else { 15 };
+const BUYERS: u32 = if thorough::enabled!() { 60 } else { 25 };
 /// Kill the process after this many sales.
 const SALES: u64 = 5;
 /// How long the process is down.
 const AWAY: Duration = Duration::from_secs(2);
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whoever_is_killed_during_a_burst_nobody_is_sold_or_charged_wrongly() {
     service_kit::limits::raise_nofile();
@@ -70,7 +71,7 @@ async fn survives(programs: &mut Programs, event: &str, victim: Name) {
     eprintln!("{victim:?} killed after {:?}: {:?}", killed - started, outcomes(&records));
 
     assert_allowed(&records);
-    let audit = door.at_rest(&event, Duration::from_secs(30)).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     eprintln!("in order after {:?}", started.elapsed());
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(CAPACITY), "every buyer repeated the request until it was answered");

@@ -357,6 +357,7 @@ async fn buy_tickets(shop: Shop, event: EventId, fan: u32, until: Instant) -> Ve
 }
 
 /// Runs for three seconds, or for `STRANGER_SECONDS`.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases() {
     let seconds =

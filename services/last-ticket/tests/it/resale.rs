@@ -72,6 +72,7 @@ testkit::for_each_engine! {
         suite.stop().await;
     }
 
+    #[thorough::only]
     async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
         let Some(rivals) = Rivals::start().await else { return };
         let (suite, strategies) = rivals.suite(db).await;

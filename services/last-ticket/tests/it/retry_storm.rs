@@ -2,38 +2,39 @@
 //! of the gateway shows what was charged.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use buyers::{Answer, Plan, Progress, Record, RunId, StormPlan, storm};
+use buyers::{Answer, Plan, Progress, RunId, StormPlan, storm};
+use reqwest::Method;
 use ticketing_types::Strategy;
 
-use crate::support::AllInOne;
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
+use crate::support::door::{WITHIN, assert_kept, cart, send};
+use crate::support::{AllInOne, Door};
 
-const REST_WITHIN: Duration = Duration::from_secs(60);
-const STORMS_MAX: usize = 10;
+const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_raft_a_repeat_is_the_stored_answer_and_never_a_second_charge() {
     let suite = AllInOne::on_sqlite().await;
-    charges_once(&suite, StormPlan { triples: 20, lost_replies: 20 }).await;
+    charges_once(&suite, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
     suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lock_somebody_is_charged_twice() {
+async fn without_a_lock_each_click_is_charged() {
     let suite = AllInOne::on_sqlite().await;
-    charges_twice(&suite, StormPlan { triples: 20, lost_replies: 20 }).await;
+    charges_each_click(&suite.door, BUYERS).await;
     suite.stop().await;
 }
 
 /// With `raft`: one purchase and one charge per key.
 pub(crate) async fn charges_once(suite: &AllInOne, size: StormPlan) {
-    let plan = plan(Strategy::Raft, size);
-    let records = run(suite, &plan).await;
+    let plan = Plan { storm: Some(size), ..Plan::new(RunId::named("raft"), Strategy::Raft) };
+    suite.door.shop.prepare(&plan).await.expect("the events are created");
+    let records = storm::release(&suite.door.shop, &plan, &Progress::default()).await;
+    eprintln!("{:?}", outcomes(&records));
     let event = plan.storm_event_id();
-    assert_kept(&suite.door.at_rest(&event, REST_WITHIN).await);
+    assert_kept(&suite.door.at_rest(&event, WITHIN).await);
 
     let charges = suite.door.charges_by_key(&event).await;
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
@@ -58,37 +59,25 @@ pub(crate) async fn charges_once(suite: &AllInOne, size: StormPlan) {
 }
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot be the cause.
-pub(crate) async fn charges_twice(suite: &AllInOne, size: StormPlan) {
-    // No delay helps this race, so a busy machine can miss it in one storm.
-    for _ in 0..STORMS_MAX {
-        if charges_too_many(suite, size).await > 0 {
-            return;
-        }
+pub(crate) async fn charges_each_click(door: &Door, buyers: u32) {
+    let (event, clicks) = (door.event("clicks", 3 * buyers).await, 3 * u64::from(buyers));
+    let stop = door.breakpoint("checkout.critical-section").await;
+    let click = |number: u64| {
+        let checkout = door.ports().checkout[number as usize % 2];
+        let order = cart(&format!("buyer-{}", number / 3), "card_ok", &["clicks"]);
+        let purchase = door.request_on(checkout, Method::POST, "/v1/purchases").json(&order);
+        let purchase = purchase.header("idempotency-key", "k").header("charge-strategy", "none");
+        tokio::spawn(send(stop.holds(purchase)))
+    };
+    let requests: Vec<_> = (0..clicks).map(click).collect();
+    stop.reached_by(clicks).await;
+    stop.release().await;
+    for request in requests {
+        request.await.unwrap().is(201);
     }
-    panic!("no buyer was charged twice in {STORMS_MAX} storms");
-}
-
-async fn charges_too_many(suite: &AllInOne, size: StormPlan) -> i64 {
-    let plan = Plan { run: RunId::fresh(), ..plan(Strategy::None, StormPlan { lost_replies: 0, ..size }) };
-    let records = run(suite, &plan).await;
-    let event = plan.storm_event_id();
-    let audit = suite.door.at_rest(&event, REST_WITHIN).await;
-    let charges = suite.door.charges_by_key(&event).await;
-    let too_many: i64 = charges.values().map(|captures| (captures - 1).max(0)).sum();
-    eprintln!("none: {too_many} charges too many for {} keys; {:?}", charges.len(), outcomes(&records));
-    let purchases = suite.door.checkout_book(&event).await.purchases.len();
-    assert_eq!(too_many, (purchases - charges.len()) as i64, "each charge too many is a purchase too many");
-    assert_eq!(audit.double_charged, too_many, "the audit reads the same ledger");
-    too_many
-}
-
-fn plan(strategy: Strategy, size: StormPlan) -> Plan {
-    Plan { storm: Some(size), ..Plan::new(RunId::named(strategy.name()), strategy) }
-}
-
-async fn run(suite: &AllInOne, plan: &Plan) -> Vec<Record> {
-    suite.door.shop.prepare(plan).await.expect("the events are created");
-    let records = storm::release(&suite.door.shop, plan, &Progress::default()).await;
-    eprintln!("{}: {:?}", plan.strategy, outcomes(&records));
-    records
+    let audit = door.at_rest(&event, WITHIN).await;
+    let charges = door.charges_by_key(&event).await;
+    assert_eq!(charges.into_values().collect::<Vec<_>>(), vec![3; buyers as usize]);
+    assert_eq!(door.checkout_book(&event).await.purchases.len() as u64, clicks);
+    assert_eq!(audit.double_charged, 2 * i64::from(buyers), "the audit reads the same ledger");
 }

@@ -52,6 +52,7 @@ async fn finish(door: &Door, clicks: &str) -> Value {
     scene_when(door, "the result", |scene| scene["result"].is_object()).await
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_steps_work_across_processes() {
     let programs = Programs::start(Wiring::Embedded).await;

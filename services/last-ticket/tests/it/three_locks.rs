@@ -6,13 +6,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
-use testkit::{TestDb, eventually, for_each_engine};
+use testkit::{Breakpoint, TestDb, eventually, for_each_engine};
 use ticketing_types::{EventId, PaymentId};
 
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{WITHIN, assert_kept, cart, on, send};
 use crate::support::{AllInOne, Door};
 
-const SOON: Duration = Duration::from_secs(30);
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
 
 /// One thing that must happen once: a purchase under one key, a hold of the last seat, or a payment.
@@ -37,11 +36,16 @@ impl<'a> Race<'a> {
         }
     }
 
-    /// The request to one instance, with `effect` between its read and its write.
-    fn request(&self, instance: usize, strategy: &str, effect: &str) -> RequestBuilder {
+    /// The fault point between the read and the write.
+    fn point(&self) -> String {
+        format!("{}.critical-section", self.service)
+    }
+
+    /// The request to one instance.
+    fn request(&self, instance: usize, strategy: &str) -> RequestBuilder {
         let (id, items) = (&self.id, json!([{ "event_id": self.id, "quantity": 1 }]));
         let request = |method, path: &str| self.door.request_on(self.port(instance), method, path);
-        let request = match self.service {
+        match self.service {
             "checkout" => request(Method::POST, "/v1/purchases")
                 .header("idempotency-key", id.as_str())
                 .header("lock-strategy", "atomic")
@@ -55,8 +59,7 @@ impl<'a> Race<'a> {
                 .header("payment-key", "fresh")
                 .header("charge-strategy", strategy)
                 .json(&json!({ "buyer": "ana", "amount": { "amount_minor": 500, "currency": "EUR" }, "card": "card_ok" })),
-        };
-        request.header("fault", format!("{}.critical-section={effect}", self.service))
+        }
     }
 
     /// How often the card was charged, or the seat was held.
@@ -71,12 +74,6 @@ impl<'a> Race<'a> {
                 totals.iter().map(|totals| totals.authorizations).sum()
             }
         }
-    }
-
-    /// How many requests of this instance have finished their read.
-    async fn reads(&self, instance: usize) -> u64 {
-        let faults = send(self.door.request_on(self.port(instance), Method::GET, "/v1/faults")).await.body;
-        faults["points"].as_array().unwrap().iter().map(|point| point["fired"].as_u64().unwrap()).sum()
     }
 
     /// How many writes both instances have counted as refused.
@@ -95,23 +92,45 @@ impl<'a> Race<'a> {
         }
         count
     }
-
-    async fn wait_for_a_read(&self, instance: usize, before: u64) {
-        eventually(SOON, "a read", async || (self.reads(instance).await > before).then_some(())).await;
-    }
 }
 
-/// Pauses a holder for longer than its session of 5 s lives. Its successor has `effect` between its read and its write.
-async fn paused_holder(door: &Door, strategy: &str, effect: &str) -> Vec<i64> {
+/// Which of two holders writes first.
+#[derive(Clone, Copy, PartialEq)]
+enum First {
+    PausedHolder,
+    Successor,
+}
+
+/// In each service, pauses a holder behind its read until its lock has expired and its successor has read, too. Then lets
+/// both write. Returns how often the thing has happened in each service.
+async fn paused_holder(door: &Door, strategy: &str, first: First) -> Vec<i64> {
     join_all(SERVICES.map(async |service| {
         let race = Race::new(door, service, strategy).await;
-        let reads = [race.reads(0).await, race.reads(1).await];
-        let paused = tokio::spawn(send(race.request(0, strategy, "pause=8s")));
-        race.wait_for_a_read(0, reads[0]).await;
-        let successor = tokio::spawn(send(race.request(1, strategy, effect)));
-        race.wait_for_a_read(1, reads[1]).await;
-        assert!(!paused.is_finished(), "{service}: both are inside the section");
-        for reply in [paused.await.unwrap(), successor.await.unwrap()] {
+        let mut holders = Vec::new();
+        for (instance, stop) in [
+            Breakpoint::pausing_at(&[on(race.port(0))], &race.point()).await,
+            Breakpoint::at(&[on(race.port(1))], &race.point()).await,
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let request = tokio::spawn(send(stop.holds(race.request(instance, strategy))));
+            stop.reached_by(1).await;
+            holders.push((stop, request));
+        }
+        if first == First::Successor {
+            holders.reverse();
+        }
+        let mut requests = Vec::new();
+        for (stop, request) in holders {
+            stop.release().await;
+            // A request whose write was refused may wait for the lock of the other one.
+            let has_written = async || request.is_finished() || race.refused_writes(strategy).await > 0;
+            eventually(WITHIN, "a write", async || has_written().await.then_some(())).await;
+            requests.push(request);
+        }
+        for request in requests {
+            let reply = request.await.unwrap();
             assert!([200, 201, 409].contains(&reply.status), "{service}: {reply:?}");
         }
         assert_eq!(race.refused_writes(strategy).await, u64::from(strategy == "raft"), "{service}");
@@ -120,50 +139,56 @@ async fn paused_holder(door: &Door, strategy: &str, effect: &str) -> Vec<i64> {
     .await
 }
 
-async fn start(db: TestDb) -> AllInOne {
-    if db.url().starts_with("postgres") {
-        AllInOne::in_database(db).await
-    } else {
-        AllInOne::on_sqlite().await
+/// Sends twenty identical requests, with these strategies in turn. The first `inside` of them wait for each other between their
+/// read and their write. Returns how often the card was charged.
+async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str], inside: u64) -> i64 {
+    let race = Race::new(door, service, &strategies.join("-")).await;
+    let stop = door.breakpoint(&race.point()).await;
+    // If a lock did not exclude the other requests, the delay would give them time to enter.
+    let request = |at: usize| {
+        let request = stop.holds(race.request(at, strategies[at % strategies.len()]));
+        tokio::spawn(send(request.header("fault", format!("{}=delay=100ms", race.point()))))
+    };
+    let requests: Vec<_> = (0..20).map(request).collect();
+    stop.reached_by(inside).await;
+    stop.release().await;
+    for request in requests {
+        let reply = request.await.unwrap();
+        assert!(reply.status <= 201 || reply.slug() == "purchase-in-progress", "{reply:?}");
     }
+    race.times().await
 }
 
 for_each_engine! {
     async fn twenty_identical_requests_charge_once_only_with_a_protection(db: TestDb) {
-        let suite = start(db).await;
-        for (strategies, expected) in [
-            (&["none"][..], 3..=i64::MAX),
+        let suite = AllInOne::in_database(db).await;
+        for (strategies, inside, expected) in [
+            (&["none"][..], 3, 3..=i64::MAX),
             // One mutex in each of the two instances.
-            (&["process"], 2..=2),
-            (&["raft"], 1..=1),
-            (&["raft-unfenced"], 1..=1),
-            (&["unique"], 1..=1),
-            (&["raft", "raft", "unique"], 1..=1),
+            (&["process"], 2, 2..=2),
+            (&["raft"], 1, 1..=1),
+            (&["raft-unfenced"], 1, 1..=1),
+            (&["unique"], 3, 1..=1),
+            (&["raft", "raft", "unique"], 3, 1..=1),
         ] {
-            let charges = join_all(["checkout", "billing"].map(async |service| {
-                let race = Race::new(&suite.door, service, &strategies.join("-")).await;
-                let request = |at: usize| race.request(at, strategies[at % strategies.len()], "delay=1s");
-                for reply in join_all((0..20).map(|at| send(request(at)))).await {
-                    assert!(reply.status <= 201 || reply.slug() == "purchase-in-progress", "{reply:?}");
-                }
-                race.times().await
-            }))
-            .await;
+            let charges =
+                join_all(["checkout", "billing"].map(|service| twenty_at_once(&suite.door, service, strategies, inside))).await;
             assert!(charges.iter().all(|times| expected.contains(times)), "{strategies:?} charged {charges:?} times");
         }
         suite.stop().await;
     }
 
     async fn raft_and_unique_notice_each_other_between_read_and_write(db: TestDb) {
-        let suite = start(db).await;
+        let suite = AllInOne::in_database(db).await;
         for (slow, fast) in [("raft", "unique"), ("unique", "raft")] {
             join_all(["checkout", "billing"].map(async |service| {
                 let race = Race::new(&suite.door, service, slow).await;
-                let reads = race.reads(0).await;
-                let slow = tokio::spawn(send(race.request(0, slow, "delay=2s")));
-                race.wait_for_a_read(0, reads).await;
-                let reply = send(race.request(1, fast, "delay=0ms")).await.is(201);
+                let stop = suite.door.breakpoint(&race.point()).await;
+                let slow = tokio::spawn(send(stop.holds(race.request(0, slow))));
+                stop.reached_by(1).await;
+                let reply = send(race.request(1, fast)).await.is(201);
                 assert_eq!(reply.body["charge_strategy"].as_str().or(reply.header("charge-strategy")), Some(fast));
+                stop.release().await;
                 slow.await.unwrap();
                 assert_eq!(race.times().await, 1, "{service}, {fast} first");
             }))
@@ -173,16 +198,16 @@ for_each_engine! {
     }
 
     async fn only_the_fence_refuses_a_paused_holder_that_writes_after_its_successor(db: TestDb) {
-        let suite = start(db).await;
-        assert_eq!(paused_holder(&suite.door, "raft", "delay=0ms").await, [1; 3]);
-        assert_eq!(paused_holder(&suite.door, "raft-unfenced", "delay=0ms").await, [2; 3]);
+        let suite = AllInOne::with_short_sessions(db).await;
+        assert_eq!(paused_holder(&suite.door, "raft", First::Successor).await, [1; 3]);
+        assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::Successor).await, [2; 3]);
         suite.stop().await;
     }
 
     async fn only_a_checked_write_notices_a_paused_holder_that_writes_before_its_successor(db: TestDb) {
-        let suite = start(db).await;
-        assert_eq!(paused_holder(&suite.door, "raft", "delay=6s").await, [1; 3]);
-        assert_eq!(paused_holder(&suite.door, "raft-unfenced", "delay=6s").await, [2; 3]);
+        let suite = AllInOne::with_short_sessions(db).await;
+        assert_eq!(paused_holder(&suite.door, "raft", First::PausedHolder).await, [1; 3]);
+        assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::PausedHolder).await, [2; 3]);
         suite.stop().await;
     }
 }
@@ -191,16 +216,19 @@ for_each_engine! {
 async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_delivered_twice() {
     let suite = AllInOne::on_sqlite().await;
     let door = &suite.door;
-    let wider = door.request(Method::PUT, "/v1/faults/billing.critical-section");
-    send(wider.json(&json!({ "effect": "delay=500ms" }))).await.is(200);
-    for (strategy, key, too_many) in [("none", "fresh", 1), ("raft", "fresh", 0), ("none", "stable", 0)] {
+    for (strategy, key, inside, too_many) in
+        [("none", "fresh", 2, 1), ("raft", "fresh", 1, 0), ("none", "stable", 2, 0)]
+    {
         let event = door.event(&format!("{strategy}-{key}"), 5).await;
-        let body =
-            json!({ "buyer": "ana", "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
+        let stop = door.breakpoint("billing.critical-section").await;
+        let purchase = stop.holds(door.purchase(event.as_str(), &cart("ana", "card_ok", &[event.as_str()])));
+        let purchase = purchase.header("fault", "checkout.payment-request=duplicate");
         let purchase =
-            door.purchase(event.as_str(), &body).header("fault", "checkout.payment-request=duplicate");
-        send(purchase.header("charge-strategy", strategy).header("payment-key", key)).await.is(201);
-        let audit = door.at_rest(&event, SOON).await;
+            tokio::spawn(send(purchase.header("charge-strategy", strategy).header("payment-key", key)));
+        stop.reached_by(inside).await;
+        stop.release().await;
+        purchase.await.unwrap().is(201);
+        let audit = door.at_rest(&event, WITHIN).await;
         assert_eq!(audit.double_charged, too_many, "{strategy}, {key}");
         if too_many == 0 {
             assert_kept(&audit);
@@ -215,7 +243,7 @@ async fn without_a_majority_each_service_refuses_new_requests_and_answers_retrie
     let door = &suite.door;
     let earlier = join_all(SERVICES.map(|service| Race::new(door, service, "earlier"))).await;
     for race in &earlier {
-        send(race.request(0, "raft", "delay=0ms")).await.is(201);
+        send(race.request(0, "raft")).await.is(201);
     }
     for (port, next) in door.ports().lock_clients.into_iter().zip([2, 3, 1]) {
         let cut = door.request_on(port, Method::PUT, &format!("/v1/faults/raft.peer/{next}"));
@@ -223,10 +251,9 @@ async fn without_a_majority_each_service_refuses_new_requests_and_answers_retrie
     }
     join_all(earlier.iter().map(async |earlier| {
         let race = Race::new(door, earlier.service, "new").await;
-        // Much shorter than the wait for a lock, and than ten refusals one after the other.
-        let new =
-            (0..20).map(|at| send(race.request(at, "raft", "delay=0ms").timeout(Duration::from_secs(10))));
-        let (refused, retry) = tokio::join!(join_all(new), send(earlier.request(0, "raft", "delay=0ms")));
+        // Shorter than the wait for a lock (30 s), and than ten refusals one after the other (40 s).
+        let new = (0..20).map(|at| send(race.request(at, "raft").timeout(Duration::from_secs(25))));
+        let (refused, retry) = tokio::join!(join_all(new), send(earlier.request(0, "raft")));
         for reply in refused {
             reply.problem(503, "lock-unavailable");
         }

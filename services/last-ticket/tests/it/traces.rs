@@ -105,7 +105,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     assert_eq!(Vec::from_iter(paths), expected.map(whole));
 
     // The last spans are exported before the program ends.
-    assert!(program.terminate(Duration::from_secs(10)).await.success());
+    assert!(program.terminate(READY_WITHIN).await.success());
     let spans = spans.lock().unwrap();
     let of_purchase = spans.values().filter(|span| span.trace == trace);
     let services: BTreeSet<_> = of_purchase.map(|span| span.service.as_str()).collect();
@@ -126,7 +126,7 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         let purchase =
             Door::at(&ports).purchase("k", &order).header("fault", "checkout.critical-section=error=503");
         crate::support::door::send(purchase).await.is(503);
-        assert!(program.terminate(Duration::from_secs(10)).await.success());
+        assert!(program.terminate(READY_WITHIN).await.success());
         let spans = spans.lock().unwrap();
         assert_eq!(
             Vec::from_iter(spans.values().filter_map(|span| span.error.as_deref())),

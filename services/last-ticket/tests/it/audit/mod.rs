@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use testkit::TestDb;
 use ticketing_types::audit::Verdict;
 
+use self::edits::Edit;
 use self::shop::QuietShop;
 
 testkit::for_each_engine! {
@@ -27,7 +28,7 @@ testkit::for_each_engine! {
         let (mut missed, mut unnamed) = (BTreeSet::new(), BTreeSet::new());
         for service in ["checkout", "inventory", "billing", "gateway"] {
             let mut database = shop.database(service).await;
-            for edit in edits::all(&database.tables) {
+            for edit in chosen(edits::all(&database.tables), &harmless, &db) {
                 // A constraint protects the data as well as the audit does.
                 if !database.edit(&edit.sql).await {
                     refused += 1;
@@ -52,12 +53,13 @@ testkit::for_each_engine! {
             assert_eq!(shop.verdict(None).await.0, Verdict::Pass, "{service} was not restored");
         }
         println!("{failed} edits fail, {} are harmless, the database refuses {refused}", passed.values().sum::<usize>());
-        let unused: Vec<_> = harmless.iter().filter(|rule| !passed.contains_key(rule)).collect();
+        // Only all edits together show that a rule is not needed.
+        let unused: Vec<_> = harmless.iter().filter(|rule| thorough::enabled!() && !passed.contains_key(rule)).collect();
         assert!(
             missed.is_empty() && unnamed.is_empty() && unused.is_empty(),
             "the audit has missed: {missed:#?}\nit does not name the purchase: {unnamed:#?}\nnot needed as harmless: {unused:#?}"
         );
-        assert!(failed > 1000, "only {failed} edits were found");
+        assert!(failed > if thorough::enabled!() { 1000 } else { 10 }, "only {failed} edits were found");
         shop.stop().await;
     }
 
@@ -98,6 +100,22 @@ testkit::for_each_engine! {
         }
         shop.stop().await;
     }
+}
+
+/// Returns the edits that this run tries. The quick run tries only those that must fail: on SQLite each kind in one row, and on
+/// PostgreSQL a few. The audit's rules are the same for both.
+fn chosen(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
+    if thorough::enabled!() {
+        return edits;
+    }
+    let (mut edits, mut kinds) = (testkit::sample(edits, usize::MAX), BTreeSet::new());
+    edits.retain(|edit| {
+        !harmless.iter().any(|rule| edit.name.starts_with(rule)) && kinds.insert(edit.name.clone())
+    });
+    if db.url().starts_with("postgres") {
+        edits.truncate(15);
+    }
+    edits
 }
 
 fn harmless_edits() -> Vec<String> {

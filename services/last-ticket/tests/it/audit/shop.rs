@@ -9,17 +9,16 @@ use reqwest::Method;
 use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, ServiceArgs};
-use testkit::{LockCluster, TestDb, eventually, wait_ready};
+use testkit::{Breakpoint, LockCluster, TestDb, eventually, wait_ready};
 use ticketing_types::HoldTtlMs;
 use ticketing_types::audit::{AuditReport, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
-use crate::support::door::{assert_kept, send};
+use crate::support::door::{WITHIN, assert_kept, cart, on, send};
 use crate::support::{Door, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
-const WITHIN: Duration = Duration::from_secs(60);
 const EVENTS: [&str; 2] = ["gala", "ball"];
 
 pub(super) struct QuietShop<'a> {
@@ -46,9 +45,7 @@ impl<'a> QuietShop<'a> {
         shop.cancel("refunded", "cancelled").await;
         // With a fault, the request itself captures the money, and needs no worker when that is refused.
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
-        // This one never gets beyond its authorization.
-        shop.buy("voided", "card_ok", &[("gala", 1)], Some("checkout.after-authorize=error=503")).await;
-        shop.cancel("voided", "rejected").await;
+        shop.cancel_after_its_authorization("voided").await;
 
         let audit = shop.door.at_rest(&gala, WITHIN).await;
         assert_kept(&audit);
@@ -98,10 +95,9 @@ impl<'a> QuietShop<'a> {
         let nodes = LockCluster::start(1).await;
         let cluster = LockArgs { lock_urls: nodes.urls(), lock_token: None };
         let locks = ChargeArgs { cluster: cluster.clone(), ..defaults() };
-        let on = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let url = |port| format!("http://{}", on(port));
+        let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let service = |name: &str, port| ServiceArgs {
-            listen: on(port),
+            listen: address(port),
             enable_faults: true,
             ..ServiceArgs::new(name.to_owned(), db.url_for(name))
         };
@@ -115,27 +111,26 @@ impl<'a> QuietShop<'a> {
         let billing = billing::Config {
             service: service("billing", ports.billing[0]),
             locks: locks.clone(),
-            gateway_urls: vec![url(ports.gateway)],
+            gateway_urls: vec![on(ports.gateway)],
             settle_every: HOUR,
             ..defaults()
         };
         let checkout = checkout::Config {
             service: service("checkout", ports.checkout[0]),
             locks,
-            inventory_urls: vec![url(ports.inventory[0])],
-            billing_urls: vec![url(ports.billing[0])],
-            budget: Duration::from_secs(3),
+            inventory_urls: vec![on(ports.inventory[0])],
+            billing_urls: vec![on(ports.billing[0])],
             // What the audit says about a placed hold depends on whether its time is over.
             hold_ttl: HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).unwrap(),
             recovery_every: HOUR,
             ..defaults()
         };
         let front_door = boxoffice::Config {
-            listen: on(ports.front_door),
-            checkout_urls: vec![url(ports.checkout[0])],
-            inventory_urls: vec![url(ports.inventory[0])],
-            billing_urls: vec![url(ports.billing[0])],
-            gateway_url: url(ports.gateway),
+            listen: address(ports.front_door),
+            checkout_urls: vec![on(ports.checkout[0])],
+            inventory_urls: vec![on(ports.inventory[0])],
+            billing_urls: vec![on(ports.billing[0])],
+            gateway_url: on(ports.gateway),
             cluster,
             ..defaults()
         };
@@ -147,7 +142,7 @@ impl<'a> QuietShop<'a> {
             boxoffice::start(front_door, shutdown.clone()).await.unwrap(),
         ];
         for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
-            wait_ready(WITHIN, &url(port)).await;
+            wait_ready(WITHIN, &on(port)).await;
         }
         Self { purchases: BTreeMap::new(), db, door: Door::at(&ports), services, shutdown, nodes }
     }
@@ -162,6 +157,18 @@ impl<'a> QuietShop<'a> {
         let id = answer.body["id"].as_str().or(answer.body["purchase_id"].as_str());
         self.purchases.insert(buyer, id.unwrap_or_else(|| panic!("{buyer}: {}", answer.body)).to_owned());
         self.wait_for(buyer, "claimed_by is null").await;
+    }
+
+    async fn cancel_after_its_authorization(&mut self, buyer: &'static str) {
+        let stop = Breakpoint::at(&[on(self.door.ports().checkout[0])], "checkout.after-authorize").await;
+        let request =
+            tokio::spawn(send(stop.holds(self.door.purchase(buyer, &cart(buyer, "card_ok", &["gala"])))));
+        stop.reached_by(1).await;
+        let purchase = self.door.purchase_of(buyer).await.unwrap();
+        self.purchases.insert(buyer, purchase["id"].as_str().unwrap().to_owned());
+        self.cancel(buyer, "rejected").await;
+        stop.release().await;
+        request.await.unwrap();
     }
 
     async fn cancel(&self, buyer: &str, status: &str) {

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use crate::support::door::{assert_kept, send};
 use crate::support::{AllInOne, Door};
 
-const AUDITS: usize = 200;
+const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
 
 testkit::for_each_engine! {
     async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
@@ -22,6 +22,8 @@ testkit::for_each_engine! {
         let (door, gala) = (&suite.door, suite.door.event("gala", 10_000).await);
         // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
         let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
+        // The audits count only after one ticket was kept and another was cancelled.
+        let (has_kept, has_cancelled) = (Cell::new(false), Cell::new(false));
         let buyer = async |name: &str, cards: &[&str]| {
             for (number, card) in cards.iter().cycle().enumerate().take_while(|_| audits_left.get() > 0) {
                 audit_begins.notified().await;
@@ -29,12 +31,15 @@ testkit::for_each_engine! {
                 if number % 2 == 0 && audits_left.get() > 0 {
                     audit_begins.notified().await;
                     send(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
+                    has_cancelled.set(true);
+                } else {
+                    has_kept.set(true);
                 }
             }
         };
         let audits = async {
             while audits_left.get() > 0 {
-                audits_left.set(audits_left.get() - 1);
+                audits_left.set(audits_left.get() - usize::from(has_kept.get() && has_cancelled.get()));
                 audit_begins.notify_waiters();
                 let audit = door.shop.audit(&gala).await.unwrap();
                 assert_ne!(audit.verdict, Verdict::Fail, "{audit:#?}");

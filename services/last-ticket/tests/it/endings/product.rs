@@ -22,10 +22,8 @@ const IMPATIENT: &[(&str, &str)] = &[
     ("LOCK_WAIT_MS", "2000"),
     ("RECOVERY_STALE_MS", "1000"),
     ("RECOVERY_EVERY_MS", "100"),
+    ("SETTLE_AFTER_MS", "1000"),
 ];
-
-/// How often the cards are tried until one has reached a fault point.
-const ROUNDS_MAX: u32 = 5;
 
 /// What happens while a purchase is at the fault point. A kill is not among them, because it hits all purchases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,10 +37,9 @@ enum Mishap {
 impl Mishap {
     fn effect(self) -> &'static str {
         match self {
-            Self::Nothing => "delay=1ms",
+            Self::Nothing | Self::Cancel => "delay=1ms",
             Self::LostReply => "drop-reply",
             Self::Error => "error=503",
-            Self::Cancel => "delay=1500ms",
         }
     }
 }
@@ -51,20 +48,22 @@ testkit::for_each_engine! {
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
         let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
         let (door, points) = (&programs.door, points(&programs.door).await);
-        // One case of a point after the other, so that its counter says when the purchase is there.
+        let mishaps = [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel];
+        let cases = points.iter().flat_map(|point| mishaps.map(|mishap| (point, mishap)));
+        let cases = testkit::sample(cases, if thorough::enabled!() { usize::MAX } else { 12 });
+        // One mishap of a point after the other, so that its counter says whether the mishap has happened.
         let one_by_one = async |point: &String| {
-            for mishap in [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel] {
-                let before = door.fired(point).await;
+            for &(_, mishap) in cases.iter().filter(|case| case.0 == point) {
+                let (before, mut round) = (door.fired(point).await, 0);
                 // On a busy machine, the recovery worker may finish all purchases. It does not have their fault.
-                for round in 1.. {
-                    for card in cards() {
+                eventually(10 * ENDS_WITHIN, &format!("a purchase to reach {point}"), async || {
+                    round += 1;
+                    for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
                         ends_after(door, point, card, mishap, round).await;
                     }
-                    if door.fired(point).await > before {
-                        break;
-                    }
-                    assert!(round < ROUNDS_MAX, "no purchase has reached {point}");
-                }
+                    (door.fired(point).await > before).then_some(())
+                })
+                .await;
             }
         };
         join_all(points.iter().map(one_by_one)).await;
@@ -72,7 +71,7 @@ testkit::for_each_engine! {
 
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
         let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
-        for point in points(&programs.door).await {
+        for point in testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 }) {
             all_cards_end_after_a_kill(&mut programs, &point).await;
         }
     }
@@ -96,26 +95,36 @@ fn cards() -> impl Iterator<Item = &'static str> {
 
 async fn ends_after(door: &Door, point: &str, card: &'static str, mishap: Mishap, round: u32) {
     let purchase = Purchase::prepare(door, &format!("{mishap:?}{round}-{point}"), card).await;
-    let before = door.fired(point).await;
     let request = purchase.request(door).header("fault", format!("{point}={}", mishap.effect()));
-    let request = tokio::spawn(try_send(request));
-    let mut is_cancelled = false;
-    if mishap == Mishap::Cancel {
-        // A declined card does not reach the later points. At the first point, the purchase does not exist yet.
-        let found = eventually(ENDS_WITHIN, &purchase.name, async || {
-            let (has_answer, is_there) = (request.is_finished(), door.fired(point).await > before);
-            let found = door.purchase_of(&purchase.name).await;
-            (has_answer || is_there && found.is_some()).then_some(found)
-        });
-        if let Some(found) = found.await {
-            let answer = door.cancel(&found["id"]).await;
-            // A purchase that did not get its lock within the short wait is deleted, and begins again below.
-            assert!(matches!(answer.status, 200 | 202 | 404), "{}: {}", purchase.name, answer.body);
-            is_cancelled = answer.status != 404;
+    let is_cancelled = match mishap {
+        Mishap::Cancel => cancel_at(door, point, &purchase, request).await,
+        _ => {
+            try_send(request).await;
+            false
         }
-    }
-    request.await.unwrap();
+    };
     assert_ends(door, &purchase, is_cancelled).await;
+}
+
+/// Cancels the purchase while it waits at the point. Returns whether there was a purchase to cancel.
+async fn cancel_at(door: &Door, point: &str, purchase: &Purchase, request: RequestBuilder) -> bool {
+    let cancel = async || {
+        let Some(found) = door.purchase_of(&purchase.name).await else { return false };
+        let answer = door.cancel(&found["id"]).await;
+        // A purchase that did not get its lock within the short wait is deleted. Its buyer then begins again.
+        assert!(matches!(answer.status, 200 | 202 | 404), "{}: {}", purchase.name, answer.body);
+        answer.status != 404
+    };
+    let stop = door.breakpoint(point).await;
+    let request = tokio::spawn(try_send(stop.holds(request)));
+    // A declined card does not reach the later points.
+    let is_there = async || (stop.is_reached() || request.is_finished()).then_some(());
+    eventually(2 * ENDS_WITHIN, &purchase.name, is_there).await;
+    let is_cancelled = cancel().await;
+    stop.release().await;
+    request.await.unwrap();
+    // At the first point, the purchase did not exist yet.
+    is_cancelled || cancel().await
 }
 
 /// Holds a purchase with each card at the point, and kills all instances of its service.

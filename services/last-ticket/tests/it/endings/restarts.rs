@@ -28,7 +28,7 @@ async fn start<'a>(
     variables: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Program {
     let mut command = program::command(dir, ports);
-    command.envs(variables);
+    command.envs(program::QUICK_RECOVERY).envs(variables);
     program::spawn(command, ports).await
 }
 
@@ -76,6 +76,7 @@ async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
     assert_eq!(purchase.end(door).await["reason"], "strategy-unavailable");
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());

@@ -31,6 +31,7 @@ const BLOCKS: [(&str, &[&str]); 12] = [
     ("7", &["ana: 201", "ben: 000", "total: sold "]),
 ];
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them() {
     if Command::new("bash")

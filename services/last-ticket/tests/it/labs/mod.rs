@@ -5,14 +5,15 @@ mod stopped;
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output};
-use std::time::Duration;
 
 use exercises::Lang;
 use exercises::plan::Part;
 use reqwest::Method;
+use serde_json::json;
 use service_kit::Secret;
 
 use crate::support::AllInOne;
+use crate::support::door::{WITHIN, send};
 
 /// The variables of a learner who has the tokens of [`guarded_shop`].
 const TOKENS: [(&str, &str); 2] = [
@@ -53,6 +54,18 @@ fn shows_its_effect(args: &[&str]) -> String {
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+/// Runs a lab against a shop that waits between the read and the write of the stock, so that the race does not depend on the
+/// machine. Only lab 1 is tested without that help.
+async fn shows_its_race(args: &'static [&'static str]) -> String {
+    let (shop, url) = guarded_shop().await;
+    let rule = shop.door.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    send(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
+    let said = tokio::task::spawn_blocking(move || shows_its_effect(&[args, &["--target", &url]].concat()));
+    let said = said.await.unwrap();
+    shop.stop().await;
+    said
+}
+
 /// Reads the stream of the page until it has this text.
 async fn page_receives(shop: &AllInOne, text: &str) {
     let mut stream = shop.door.request(Method::GET, "/v1/stream").send().await.unwrap();
@@ -62,7 +75,7 @@ async fn page_receives(shop: &AllInOne, text: &str) {
             received.extend(stream.chunk().await.unwrap().unwrap());
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), reading).await.expect(text);
+    tokio::time::timeout(WITHIN, reading).await.expect(text);
 }
 
 #[test]
@@ -75,16 +88,17 @@ fn lab_1_sells_seats_twice_without_a_lock() {
     assert!(said.contains("last-ticket lab 2"), "the next lab is named");
 }
 
-#[test]
-fn lab_2_needs_more_than_a_mutex_with_two_instances() {
-    let said = shows_its_effect(&["2", "--lang", "es", "--guess", "3"]);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
+    let said = shows_its_race(&["2", "--lang", "es", "--guess", "3"]).await;
     assert!(said.contains("No acertaste. La respuesta correcta es la 2: 10 con una, más de 10 con dos."));
     assert!(said.contains("last-ticket lab 3 --lang es"), "the next lab has the same language");
 }
 
-#[test]
-fn lab_3_sells_every_seat_once_with_a_shared_lock() {
-    assert!(shows_its_effect(&["3"]).contains(": 10 seats, and "));
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_3_sells_every_seat_once_with_a_shared_lock() {
+    assert!(shows_its_race(&["3"]).await.contains(": 10 seats, and "));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,6 +111,7 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader()
     shop.stop().await;
 }
 
+#[thorough::only]
 #[test]
 fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let said = shows_its_effect(&["5"]);
@@ -147,6 +162,7 @@ fn lab_6_charges_twice_without_a_stable_key() {
     );
 }
 
+#[thorough::only]
 #[test]
 fn lab_7_sells_without_a_lock_cluster_and_completes_the_unanswered_purchase_later() {
     let said = shows_its_effect(&["7"]);
@@ -154,11 +170,13 @@ fn lab_7_sells_without_a_lock_cluster_and_completes_the_unanswered_purchase_late
     assert!(said.contains("The right answer is 3: only the one with the condition."));
 }
 
-#[test]
-fn lab_8_oversells_if_the_lock_is_released_before_the_write() {
-    assert!(shows_its_effect(&["8", "--guess", "1"]).contains("Your guess was wrong."));
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_8_oversells_if_the_lock_is_released_before_the_write() {
+    assert!(shows_its_race(&["8", "--guess", "1"]).await.contains("Your guess was wrong."));
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
     let (shop, url) = guarded_shop().await;
@@ -169,11 +187,13 @@ async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
     shop.stop().await;
 }
 
+#[thorough::only]
 #[test]
 fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
     assert!(shows_its_effect(&["10"]).contains("The right answer is 3: another checkout instance."));
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
     let (shop, url) = guarded_shop().await;

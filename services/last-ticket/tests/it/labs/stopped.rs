@@ -52,6 +52,7 @@ async fn sigkill_leaves_no_shop_and_no_program() {
     assert_eq!(stop_with("KILL").await.0, None);
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn sigterm_also_leaves_no_files() {
     assert_eq!(stop_with("TERM").await, (Some(3), 0));
@@ -62,6 +63,7 @@ async fn ctrl_c_also_leaves_no_files() {
     assert_eq!(stop_with("INT").await, (Some(3), 0));
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
     let (shop, url) = guarded_shop().await;

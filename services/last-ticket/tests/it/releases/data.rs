@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use last_ticket::{Suite, SuiteConfig};
 use lock_client::{ClientConfig, ClusterClient, LockClient};
@@ -20,9 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Release;
 use crate::support::Door;
-use crate::support::door::{assert_kept, send};
-
-const WITHIN: Duration = Duration::from_secs(30);
+use crate::support::door::{WITHIN, assert_kept, send};
 
 /// A line of `purchases.jsonl`.
 #[derive(Deserialize)]

@@ -11,11 +11,11 @@ use reqwest::Method;
 use serde_json::Value;
 
 use super::Release;
-use crate::support::AllInOne;
+use crate::support::SharedSuite;
 use crate::support::door::send;
 
 pub(super) async fn no_route_or_field_is_gone(release: Release) {
-    let (documents, suite) = (release.unpack("openapi"), AllInOne::on_sqlite().await);
+    let (documents, suite) = (release.unpack("openapi"), SharedSuite::join().await);
     let ports = suite.door.ports();
     let mut gone = Vec::new();
     for (part, port) in [
@@ -32,7 +32,6 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
         let today = send(suite.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
         gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
     }
-    suite.stop().await;
     let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();
     for line in removed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         assert!(

@@ -36,6 +36,7 @@ testkit::for_each_engine! {
         assert!(files_in(&dir.path().join("lock-node-1/log")) == log, "a lock node has started");
     }
 
+    #[thorough::only]
     async fn an_upgrade_that_stops_inside_a_database_continues(db: TestDb) {
         let (dir, config) = stored_shop(FIRST, &db).await;
         // The conversion needs this name after it has dropped the old tables. The other stores are converted by then.

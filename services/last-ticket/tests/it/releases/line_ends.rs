@@ -24,6 +24,7 @@ const CHECKSUMS: [(Release, [&str; 2]); 2] = [
 ];
 
 testkit::for_each_engine! {
+    #[thorough::only]
     async fn the_first_release_with_crlf_is_converted(db: TestDb) {
         assert_opens(CHECKSUMS[0], &db).await;
     }

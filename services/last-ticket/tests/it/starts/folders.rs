@@ -22,8 +22,9 @@ async fn shell(script: &str, dir: &Path) {
 /// Starts a shop, sells one ticket of a new event, and kills the shop.
 async fn sell_one(dir: &Path, ports: &Ports) {
     let (door, mut shop) = (Door::at(ports), program::start(dir, ports).await);
-    door.event("gala", 10).await;
+    let event = door.event("gala", 10).await;
     buy(&door, "ana").await;
+    door.at_rest(&event, READY_WITHIN).await;
     shop.kill().await;
 }
 
@@ -75,6 +76,7 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
 }
 
 /// The start of a release has created such folders in place of the deleted ones.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_folder_that_was_replaced_by_a_new_one_is_refused_and_the_advice_works() {
     let (temp, ports) = (tempfile::tempdir().unwrap(), free_ports());

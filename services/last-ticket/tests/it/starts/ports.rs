@@ -106,6 +106,7 @@ fn assert_not_called(listeners: Vec<TcpListener>) {
     }
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());

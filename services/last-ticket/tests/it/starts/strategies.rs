@@ -49,6 +49,7 @@ async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_strategy_with_its_server_sells() {
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
@@ -77,6 +78,7 @@ async fn a_strategy_with_its_server_sells() {
     shop.kill().await;
 }
 
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_strategy_whose_server_is_down_is_refused_by_the_shop_and_makes_inventory_not_ready() {
     let Some(mut redis) = LockServer::start("redis").await else { return };

@@ -1,6 +1,7 @@
 //! The suite in the process of the test.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use last_ticket::{Suite, SuiteConfig};
 use service_kit::Secret;
@@ -30,6 +31,11 @@ impl AllInOne {
 
     pub(crate) async fn in_database(db: TestDb) -> Self {
         Self::start(Some(db), |_| {}).await
+    }
+
+    /// A suite whose sessions live for one second, for a test that waits until a lock expires.
+    pub(crate) async fn with_short_sessions(db: TestDb) -> Self {
+        Self::start(Some(db), |config| config.session_ttl = Duration::from_secs(1)).await
     }
 
     /// Returns `None` if there is no PostgreSQL. With `CI` set, the test then fails.

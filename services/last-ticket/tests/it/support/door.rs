@@ -9,12 +9,14 @@ use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use testkit::eventually;
+use testkit::{Breakpoint, eventually};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
 use ticketing_types::{EventId, PaymentId};
 
+/// How long a test waits for a condition. It is generous, because only a test that fails waits so long.
+pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 /// Longer than any answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(90);
 
@@ -68,7 +70,7 @@ impl Door {
     pub(crate) fn at(ports: &Ports) -> Self {
         Self {
             shop: Shop::new(&on(ports.front_door)).unwrap(),
-            http: reqwest::Client::builder().no_proxy().build().unwrap(),
+            http: service_kit::http_client(),
             ports: ports.clone(),
         }
     }
@@ -136,7 +138,7 @@ impl Door {
 
     /// Fails if something of this event was held, sold or charged.
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
-        let audit = self.at_rest(event, Duration::from_secs(20)).await;
+        let audit = self.at_rest(event, WITHIN).await;
         assert_kept(&audit);
         let numbers = (audit.available, audit.held, audit.sold, audit.charged);
         assert_eq!(numbers, (audit.capacity, 0, 0, 0), "{audit:?}");
@@ -161,7 +163,7 @@ impl Door {
     /// Counts the charges per buyer and key, from checkout's records and the gateway's ledger. Waits until all purchases have
     /// ended: the money is captured after the answer.
     pub(crate) async fn charges_by_key(&self, event: &EventId) -> BTreeMap<(String, String), i64> {
-        let book = eventually(Duration::from_secs(20), "the end of all purchases", async || {
+        let book = eventually(WITHIN, "the end of all purchases", async || {
             let book = self.checkout_book(event).await;
             let ended = book.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
             ended.then_some(book)
@@ -206,6 +208,12 @@ impl Door {
         fired
     }
 
+    /// Sets a breakpoint at this fault point, in all instances of its service.
+    pub(crate) async fn breakpoint(&self, point: &str) -> Breakpoint {
+        let urls: Vec<_> = self.ports_of(point).iter().copied().map(on).collect();
+        Breakpoint::at(&urls, point).await
+    }
+
     /// Returns the ports of the service that has this fault point.
     pub(crate) fn ports_of(&self, point: &str) -> &[u16] {
         match point.split('.').next().unwrap() {
@@ -224,7 +232,7 @@ impl Door {
 
     /// Waits for a leader of the lock cluster, and returns its id.
     pub(crate) async fn lock_leader(&self) -> u64 {
-        eventually(Duration::from_secs(20), "the lock cluster to have a leader", async || {
+        eventually(WITHIN, "the lock cluster to have a leader", async || {
             self.get("/v1/topology").await.body["cluster"]["leader"].as_u64()
         })
         .await
@@ -237,7 +245,8 @@ pub(crate) fn cart(buyer: &str, card: &str, events: &[&str]) -> Value {
     json!({ "buyer": buyer, "items": items, "card": card })
 }
 
-fn on(port: u16) -> String {
+/// Returns the URL of a port.
+pub(crate) fn on(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 

@@ -3,6 +3,7 @@
 //! | file | what it has |
 //! |---|---|
 //! | [`all_in_one`] | the suite in the process of the test |
+//! | [`shared`] | one suite for the tests that only send requests |
 //! | [`program`] | the program `last-ticket` |
 //! | [`programs`] | every service as a separate program, to kill them one by one |
 //! | [`door`] | requests to the front door, and the records behind it |
@@ -13,10 +14,12 @@ pub(crate) mod crowd;
 pub(crate) mod door;
 pub(crate) mod program;
 pub(crate) mod programs;
+pub(crate) mod shared;
 
 pub(crate) use all_in_one::AllInOne;
 pub(crate) use crowd::{Crowd, Manner, order};
 pub(crate) use door::{Door, Reply};
+pub(crate) use shared::SharedSuite;
 
 use last_ticket::Ports;
 

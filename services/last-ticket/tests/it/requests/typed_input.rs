@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use ticketing_types::context::FAULT_POINTS;
 
-use crate::support::AllInOne;
+use crate::support::SharedSuite;
 use crate::support::door::send;
 
 fn order(buyer: &str, event: &Value) -> Value {
@@ -12,7 +12,7 @@ fn order(buyer: &str, event: &Value) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_spellings_are_the_same_event_and_the_same_buyer() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let door = &suite.door;
     let event = json!({ "name": "Gala", "capacity": 5, "maxPerBuyer": 1, "price": { "amount_minor": 1, "currency": "eur" } });
     let event = door.post("/v1/events", &event).await.is(201).body;
@@ -24,12 +24,11 @@ async fn other_spellings_are_the_same_event_and_the_same_buyer() {
         assert_eq!(send(buy("k", buyer)).await.body, first, "{buyer:?}");
         send(buy("another", buyer)).await.problem(422, "limit-reached");
     }
-    suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_would_be_misread_is_refused_with_its_cause() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let (door, event) = (&suite.door, suite.door.event("gala", 5).await);
     let with = |field: &str, value: &str| {
         let mut order = order("ana", &json!(event));
@@ -54,5 +53,4 @@ async fn what_would_be_misread_is_refused_with_its_cause() {
     let points = faults["points"].as_array().unwrap().iter().map(|point| point["point"].as_str().unwrap());
     let of_the_shop = points.filter(|point| !point.starts_with("raft.") && !point.starts_with("lock."));
     assert_eq!(Vec::from_iter(of_the_shop), FAULT_POINTS);
-    suite.stop().await;
 }

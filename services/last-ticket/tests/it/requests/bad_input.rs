@@ -1,16 +1,13 @@
 //! Invalid requests to the front door: each gets a clear error, and nothing is held, sold or charged.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::json;
 
-use crate::support::AllInOne;
-use crate::support::door::{assert_kept, send};
+use crate::support::SharedSuite;
+use crate::support::door::{WITHIN, assert_kept, send};
 
 const JSON: &str = "application/json";
 const BUY: &str = "/v1/purchases";
-const REST_WITHIN: Duration = Duration::from_secs(20);
 
 /// A purchase of one line with this text as its quantity.
 fn with_quantity(quantity: &str) -> String {
@@ -91,7 +88,7 @@ impl Row {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_bad_body_is_refused_where_it_is_wrong() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let door = &suite.door;
     let events = [
         door.event("show", 10).await,
@@ -166,12 +163,11 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
     // The key of an invalid request can be used again.
     let request = door.request(Method::POST, BUY).header("idempotency-key", "row-0");
     send(request.header("content-type", JSON).body(good())).await.is(201);
-    suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_lines_of_one_event_are_one_wish() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let door = &suite.door;
     let event = door.event("small", 5).await;
     let lines = |a: u32, b: u32| {
@@ -190,7 +186,7 @@ async fn two_lines_of_one_event_are_one_wish() {
 
     let sold = send(door.purchase("five", &lines(2, 3))).await.is(201);
     assert_eq!(sold.body["tickets"].as_array().map(Vec::len), Some(5));
-    let audit = door.at_rest(&event, REST_WITHIN).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged), (5, 1));
 
@@ -200,5 +196,4 @@ async fn two_lines_of_one_event_are_one_wish() {
     ] });
     send(door.purchase("limit", &five)).await.problem(422, "limit-reached");
     door.assert_untouched(&limited).await;
-    suite.stop().await;
 }

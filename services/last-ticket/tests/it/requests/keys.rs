@@ -1,27 +1,22 @@
 //! The `Idempotency-Key` and the other headers of a purchase.
 
-use std::time::Duration;
-
 use reqwest::header::HeaderValue;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
-use testkit::eventually;
 
-use crate::support::AllInOne;
-use crate::support::door::{assert_kept, send};
+use crate::support::SharedSuite;
+use crate::support::door::{WITHIN, assert_kept, send};
 
-const REST_WITHIN: Duration = Duration::from_secs(20);
-
-/// One ticket for the show.
+/// One ticket for the event `headers`.
 fn wish() -> Value {
-    json!({ "buyer": "bob", "items": [{ "event_id": "show", "quantity": 1 }], "card": "card_ok" })
+    json!({ "buyer": "bob", "items": [{ "event_id": "headers", "quantity": 1 }], "card": "card_ok" })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_bad_header_is_refused() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let door = &suite.door;
-    let event = door.event("show", 10).await;
+    let event = door.event("headers", 10).await;
     let bare = || door.request(Method::POST, "/v1/purchases").json(&wish());
     let with_key =
         |key: &str| bare().header("idempotency-key", HeaderValue::from_bytes(key.as_bytes()).unwrap());
@@ -59,29 +54,26 @@ async fn every_bad_header_is_refused() {
     let first = send(with_key(&longest)).await.is(201);
     let again = send(with_key(&format!("\"{longest}\""))).await.is(201);
     assert_eq!((again.header("idempotent-replayed"), &again.body), (Some("true"), &first.body));
-    suite.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_stands_for_one_order_of_one_buyer() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     let door = &suite.door;
-    let event = door.event("show", 20).await;
-    let order = |buyer: &str, quantity: u32, card: &str| json!({ "buyer": buyer, "items": [{ "event_id": "show", "quantity": quantity }], "card": card });
+    let event = door.event("keys", 20).await;
+    let order = |buyer: &str, quantity: u32, card: &str| json!({ "buyer": buyer, "items": [{ "event_id": "keys", "quantity": quantity }], "card": card });
     let buy = |key: &str, body: Value| send(door.purchase(key, &body));
 
     // While the first purchase is in progress.
-    let first = door.purchase("k", &order("bob", 1, "card_ok"));
-    let first = tokio::spawn(send(first.header("fault", "checkout.after-hold=delay=3s")));
-    eventually(REST_WITHIN, "the first purchase to be under way", async || {
-        (!door.checkout_book(&event).await.purchases.is_empty()).then_some(())
-    })
-    .await;
+    let stop = door.breakpoint("checkout.after-hold").await;
+    let first = tokio::spawn(send(stop.holds(door.purchase("k", &order("bob", 1, "card_ok")))));
+    stop.reached_by(1).await;
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
     let running = buy("k", order("bob", 1, "card_ok")).await.problem(409, "purchase-in-progress");
     assert!(running.header("retry-after").is_some());
 
     // After it has ended.
+    stop.release().await;
     let first = first.await.unwrap().is(201);
     assert_eq!(first.header("idempotent-replayed"), None);
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
@@ -101,8 +93,7 @@ async fn a_key_stands_for_one_order_of_one_buyer() {
     assert_eq!(again.header("idempotent-replayed"), Some("true"));
     buy("d2", order("bob", 1, "card_ok")).await.is(201);
 
-    let audit = door.at_rest(&event, REST_WITHIN).await;
+    let audit = door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.charged, audit.purchases.declined), (3, 3, 1));
-    suite.stop().await;
 }

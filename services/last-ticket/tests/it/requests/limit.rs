@@ -1,20 +1,18 @@
 //! The limit per buyer is checked in the same critical section as the stock: thirty purchases at the same moment, over all
 //! instances, do not exceed it.
 
-use std::time::Duration;
-
 use serde_json::json;
 use ticketing_types::{Buyer, Strategy};
 
 use crate::support::crowd::outcomes;
-use crate::support::door::assert_kept;
-use crate::support::{AllInOne, Crowd, Manner, order};
+use crate::support::door::{WITHIN, assert_kept};
+use crate::support::{Crowd, Manner, SharedSuite, order};
 
 const PURCHASES: u32 = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = SharedSuite::join().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
         let id = format!("limited-{strategy}");
         let event = suite.door.event_with(&id, json!({ "capacity": 100, "max_per_buyer": 2 })).await;
@@ -28,9 +26,8 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
-        let audit = suite.door.at_rest(&event, Duration::from_secs(10)).await;
+        let audit = suite.door.at_rest(&event, WITHIN).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
     }
-    suite.stop().await;
 }

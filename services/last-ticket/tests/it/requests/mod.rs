@@ -1,0 +1,15 @@
+//! Tests that only send requests. They share one shop, so each has its own events, and its own keys for each buyer.
+//!
+//! | file | what it tests |
+//! |---|---|
+//! | [`bad_input`] | invalid requests |
+//! | [`typed_input`] | requests as people write them |
+//! | [`keys`] | the `Idempotency-Key` |
+//! | [`carts`] | carts with the same events in opposite orders |
+//! | [`limit`] | one buyer, many purchases, a limit |
+
+mod bad_input;
+mod carts;
+mod keys;
+mod limit;
+mod typed_input;
