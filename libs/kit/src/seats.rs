@@ -156,8 +156,12 @@ mod tests {
     async fn a_connection_that_can_wait_does_not_replace_one_that_has_just_arrived() {
         let seats = Seats::new(1);
         let first = seats.wait().await;
+        let set_arrival = |time| seats.room().idle.values_mut().for_each(|(_, since)| *since = time);
+        // The first connection stays new, however slow the machine is.
+        set_arrival(Instant::now() + Duration::from_secs(3600));
         let mut second = Box::pin(seats.wait());
         assert!(futures::poll!(&mut second).is_pending() && !has_lost(&first));
+        set_arrival(Instant::now());
         let _second = second.await;
         assert!(has_lost(&first), "it has sent nothing");
     }

@@ -4,9 +4,21 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, routing::get};
 use service_kit::{NoResponse, Outgoing, bind, http_client, server::DRAIN};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
-use crate::support::{WITHIN, both_ways, start};
+use crate::support::{Demo, WITHIN, both_ways, start};
+
+/// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so the speed of the
+/// machine does not count.
+async fn time_to_end(mut demo: Demo) -> Duration {
+    tokio::time::pause();
+    let started = Instant::now();
+    demo.shutdown.cancel();
+    demo.running.take().unwrap().join().await.unwrap();
+    let time = started.elapsed();
+    tokio::time::resume();
+    time
+}
 
 #[tokio::test]
 async fn a_taken_address_is_named() {
@@ -53,26 +65,18 @@ async fn requests_in_flight_are_answered_before_the_end() {
 async fn a_stream_that_never_ends_is_cut_within_five_seconds() {
     let endless =
         || async { Body::from_stream(futures::stream::pending::<Result<&'static [u8], std::io::Error>>()) };
-    let mut demo = start(Router::new().route("/stream", get(endless)));
+    let demo = start(Router::new().route("/stream", get(endless)));
     let response = http_client().get(format!("{}/stream", demo.url)).send().await.unwrap();
-    demo.shutdown.cancel();
-    let started = std::time::Instant::now();
-    demo.running.take().unwrap().join().await.unwrap();
-    assert!(
-        started.elapsed() >= DRAIN && started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
+    let time = time_to_end(demo).await;
+    assert!(time >= DRAIN && time < Duration::from_secs(5), "{time:?}");
     response.bytes().await.expect_err("cut in the middle");
 }
 
 #[tokio::test]
 async fn an_idle_connection_does_not_hold_up_the_end() {
-    let mut demo = start(Router::new().route("/", get(|| async { "hello" })));
+    let demo = start(Router::new().route("/", get(|| async { "hello" })));
     let http = http_client();
     http.get(&demo.url).send().await.unwrap().text().await.unwrap(); // now idle in the client's pool
-    demo.shutdown.cancel();
-    let started = std::time::Instant::now();
-    demo.running.take().unwrap().join().await.unwrap();
-    assert!(started.elapsed() < DRAIN / 2, "{:?}", started.elapsed());
+    let time = time_to_end(demo).await;
+    assert!(time < DRAIN / 2, "{time:?}");
 }

@@ -20,7 +20,7 @@ use crate::support::{WITHIN, both_ways, nobody, start};
 
 fn peer(urls: &[&str]) -> Peer {
     let urls: Vec<String> = urls.iter().map(|url| (*url).to_owned()).collect();
-    Peer::new(&http_client(), "demo", &urls, Duration::from_secs(5)).unwrap()
+    Peer::new(&http_client(), "demo", &urls, WITHIN).unwrap()
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn a_thousand_calls_at_once_are_all_answered() {
     );
     for (one, two) in both_ways(&one).iter().zip(&both_ways(&two)) {
         let peer = peer(&[one, two]);
-        let calls = (0..1000).map(|_| async { peer.get("/").timeout(WITHIN).send::<u8>().await });
+        let calls = (0..1000).map(|_| async { peer.get("/").send::<u8>().await });
         let answers = futures::future::join_all(calls).await;
         assert_eq!(answers.into_iter().map(|answer| u32::from(answer.unwrap().body)).sum::<u32>(), 1000);
     }

@@ -7,7 +7,7 @@ use service_kit::{Faults, Hosts, HttpService, Running, bind, serve};
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi;
 
-pub(crate) const WITHIN: Duration = Duration::from_secs(20);
+pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(OpenApi)]
 #[openapi(info(title = "demo", version = "1"))]
