@@ -5,11 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use service_db::{Db, problem, with_reader, with_writer};
 use testkit::eventually;
+use tokio::sync::Barrier;
 
 use crate::relay::{Cut, Relay};
-use crate::support::{New, address_of, ask, connect, owners, refusal, run};
-
-const SOON: Duration = Duration::from_secs(30);
+use crate::support::{New, SOON, address_of, ask, connect, owners, refusal, run};
 
 /// A statement that commits by itself.
 async fn write(db: &Db) -> sqlx::Result<()> {
@@ -45,16 +44,32 @@ async fn a_session_that_an_administrator_has_ended_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_was_idle_for_too_long_is_replaced() {
+    const LIMIT: &str = "set idle_session_timeout = 250";
     const OTHERS: &str = "select count(*)::text from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()";
     let Some(database) = testkit::postgres().await else { return };
-    let db = connect(&format!("{}?options=-cidle_session_timeout%3D500", database.url())).await;
-    let all_ended = async || (ask(database.url(), OTHERS).await == "0").then_some(());
-    works_after(&db, async || eventually(SOON, "the end of all sessions", &all_ended).await).await;
+    let db = connect(database.url()).await;
+    let let_sessions_expire = async || {
+        // The sessions get the timeout only now, so that none ends while the test uses it. The barriers make each
+        // statement use another connection, so all of both pools get it.
+        let (writers, readers) = (&Barrier::new(4), &Barrier::new(2));
+        let limit_writer = async |_| {
+            with_writer!(db, c => { writers.wait().await; sqlx::query(LIMIT).execute(c).await.map(drop) })
+                .unwrap();
+        };
+        let limit_reader = async |_| {
+            with_reader!(db, c => { readers.wait().await; sqlx::query(LIMIT).execute(c).await.map(drop) })
+                .unwrap();
+        };
+        tokio::join!(join_all((0..4).map(limit_writer)), join_all((0..2).map(limit_reader)));
+        let all_ended = async || (ask(database.url(), OTHERS).await == "0").then_some(());
+        eventually(SOON, "the end of all sessions", all_ended).await;
+    };
+    works_after(&db, let_sessions_expire).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
-    for (cut, idle) in [(Cut::Close, Duration::from_millis(10)), (Cut::Forget, Duration::from_secs(1))] {
+    let check = async |cut, idle| {
         let Some(database) = testkit::postgres().await else { return };
         let relay = Relay::start("127.0.0.1:0", address_of(&database)).await.unwrap();
         let db = connect(&format!("{}?host=127.0.0.1&port={}", database.url(), relay.address.port())).await;
@@ -63,7 +78,8 @@ async fn a_connection_that_a_proxy_has_closed_or_forgotten_is_replaced() {
             relay.cut(cut).await;
         })
         .await;
-    }
+    };
+    tokio::join!(check(Cut::Close, Duration::from_millis(10)), check(Cut::Forget, Duration::from_secs(1)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -195,6 +211,8 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
     db.ping().await.unwrap();
 }
 
+/// The check of readiness fails only after its real timeout.
+#[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
     let Some(database) = testkit::own_postgres().await else { return };

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
-use std::time::Duration;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
 use testkit::{Program, eventually, free_ports};
 use tokio::net::TcpStream;
 
-use crate::support::{MIGRATIONS, New, address_of, ask, connect, refusal, run};
-
-const SOON: Duration = Duration::from_secs(30);
+use crate::support::{MIGRATIONS, New, SOON, address_of, ask, connect, refusal, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {

@@ -2,15 +2,16 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, with_reader, with_snapshot, with_writer};
+use testkit::eventually;
 
-use crate::support::{New, ask, connect, owners, refusal, run};
+use crate::support::{New, SOON, ask, connect, owners, refusal, run};
 
 /// The name of a setting, the value of an administrator, and the value in a session of the shop.
 const SETTINGS: [(&str, &str, &str); 14] = [
     ("default_transaction_isolation", "serializable", "read committed"),
     ("synchronous_commit", "off", "on"),
-    ("lock_timeout", "1ms", "5s"),
-    ("statement_timeout", "900ms", "0"),
+    ("lock_timeout", "1min", "5s"),
+    ("statement_timeout", "90s", "0"),
     ("idle_in_transaction_session_timeout", "1h", "2s"),
     ("standard_conforming_strings", "off", "on"),
     ("exit_on_error", "on", "off"),
@@ -44,7 +45,9 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
             let set = SETTINGS.map(|(name, value, _)| format!("alter {source} set {name} = '{value}'"));
             database.administer(&["alter database {db} reset all", "alter role postgres reset all"]).await;
             database.administer(&set.each_ref().map(String::as_str)).await;
-            database.administer(&["select pg_reload_conf(), pg_sleep(0.1)"]).await;
+            database.administer(&["select pg_reload_conf()"]).await;
+            let is_set = async || (ask(database.url(), "show work_mem").await == "7MB").then_some(());
+            eventually(SOON, "the new settings", is_set).await;
         }
         let db = connect(if source == "url" { &with_options } else { database.url() }).await;
         for (name, _, value) in SETTINGS {

@@ -1,12 +1,15 @@
 //! Each URL that psql accepts leads to the same session, or is refused with the cause.
 
+use std::future::ready;
+
+use futures::{StreamExt as _, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, per_service_url, with_reader};
-use testkit::{TestDb, free_ports};
+use testkit::{TestDb, eventually, free_ports};
 use tokio::net::TcpListener;
 
 use crate::relay::Relay;
-use crate::support::{MIGRATIONS, address_of, ask, connect};
+use crate::support::{MIGRATIONS, SOON, address_of, ask, connect};
 
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
@@ -87,9 +90,11 @@ async fn server() -> Option<TestDb> {
         "create database \"a@b\"",
         "copy (values ('host all ana all scram-sha-256'), ('host all all all trust'), ('local all all trust'))
             to program 'cat > pg_hba.conf'",
-        "select pg_reload_conf(), pg_sleep(0.1)",
+        "select pg_reload_conf()",
     ])
     .await;
+    let without_password = format!("postgres://ana@{}/anas", address_of(&db));
+    eventually(SOON, "the new rules for passwords", async || psql(&without_password).await.err()).await;
     Some(db)
 }
 
@@ -131,20 +136,23 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     let same = SAME.iter().map(|url| (*url, true, None));
     let only_psql = ONLY_PSQL.iter().map(|(url, cause)| (*url, true, Some(*cause)));
     let neither = NEITHER.iter().map(|(url, cause)| (*url, false, Some(*cause)));
-    let mut wrong = Vec::new();
-    for (url, psql_accepts, cause) in same.chain(only_psql).chain(neither) {
+    let check = async |(url, psql_accepts, cause): (&str, bool, Option<&str>)| {
         let url = values.iter().fold(url.to_owned(), |url, (name, value)| url.replace(name, value));
-        let limited = tokio::time::timeout(std::time::Duration::from_secs(20), shop(&url));
+        let limited = tokio::time::timeout(SOON, shop(&url));
         let (psql, shop) = tokio::join!(psql(&url), limited);
         let is_right = match (cause, &shop) {
             (None, Ok(shop)) => *shop == psql,
             (Some(cause), Ok(Err(refusal))) => refusal.contains(cause),
             _ => false,
         };
-        if !is_right || psql.is_ok() != psql_accepts {
-            wrong.push(format!("{url}\n  psql: {psql:?}\n  shop: {shop:?}"));
-        }
-    }
+        (!is_right || psql.is_ok() != psql_accepts)
+            .then(|| format!("{url}\n  psql: {psql:?}\n  shop: {shop:?}"))
+    };
+    // Two URLs wait for a silent host. They come first, and the others are checked meanwhile.
+    let mut cases: Vec<_> = same.chain(only_psql).chain(neither).collect();
+    cases.sort_by_key(|(url, ..)| !url.contains("{silent}"));
+    let checked = stream::iter(cases).map(check).buffer_unordered(3);
+    let wrong: Vec<_> = checked.filter_map(ready).collect().await;
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
