@@ -1,7 +1,9 @@
-"""Programs that a learner might write. The first argument names one; further arguments are passed to it."""
+"""Programs that a learner might write. The first argument names one; further arguments are passed to it.
 
-import os
-import socket
+The judge starts this file thousands of times, so it imports only modules that load quickly.
+"""
+
+import posix
 import sys
 import time
 
@@ -9,7 +11,7 @@ import shop
 
 
 def random_id():
-    return os.urandom(8).hex()
+    return posix.urandom(8).hex()
 
 
 def sell(**checks):
@@ -51,7 +53,7 @@ def reads(times):
 
 def optimistic():
     while (stock := shop.read()).seats and not shop.write(stock.seats - 1, version=stock.version):
-        time.sleep(os.urandom(1)[0] / 10_000)
+        time.sleep(posix.urandom(1)[0] / 10_000)
 
 
 def polls(turns):
@@ -111,6 +113,10 @@ def looks_twice():
 def claims():
     if shop.record_payment():
         shop.charge()
+
+
+def forgets_the_record():
+    shop.charge(shop.PURCHASE)
 
 
 def waits_for_the_first_click():
@@ -250,8 +256,10 @@ def gives_up(attempts):
 
 
 def reads_at_once(sequence):
+    import socket
+
     shop.lock(*shop.EVENTS)
-    _, _, address, base = os.environ["SHOP_URL"].split("/")
+    _, _, address, base = posix.environ[b"SHOP_URL"].decode().split("/")
     events = sorted(shop.EVENTS, key=lambda _: random_id() if sequence == "changing" else "")
     connections = [socket.create_connection(address.split(":")) for _ in events]
     for event, connection in zip(events, connections):

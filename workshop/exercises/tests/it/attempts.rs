@@ -74,7 +74,12 @@ fn a_buyer_must_not_keep_one_lock_and_wait_for_the_other() {
         ("polls_the_second_lock kept", "a deadlock", 6),
         ("one_event_at_a_time", "Ana must get one ticket for each event", 14),
     ];
-    check(7, &wrong, &["locks_together", "polls_the_second_lock released"]);
+    check(7, &wrong, &[]);
+}
+
+#[test]
+fn a_buyer_may_poll_the_second_lock_if_it_releases_the_first() {
+    check(7, &[], &["polls_the_second_lock released"]);
 }
 
 #[test]
@@ -91,6 +96,11 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
     check(1, &wrong, &[]);
     let Some(folder) = Folder::with_python() else { return };
     folder.run("1 -- python3 attempts.py only_ana").shows(1, "must also work for 2 seats");
+}
+
+#[test]
+fn a_charge_must_be_recorded() {
+    check(5, &[("forgets_the_record", "Ana was charged, but no payment is recorded", 2)], &[]);
 }
 
 #[test]
@@ -117,15 +127,21 @@ fn a_key_from_the_clock_does_not_pass() {
 #[test]
 fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     let Some(folder) = Folder::with_curl() else { return };
-    let script = r#"[ $BUYER = ana ] || sleep 4; curl -m 3 "$SHOP_URL/stock" -d seats=0"#;
+    // In their second run, both copies run at once. Ben then makes his call only after Ana has given up on hers.
+    let script = r#"
+        if mkdir first-$BUYER || ! mkdir second-$BUYER; then exec curl "$SHOP_URL/stock" -d seats=0; fi
+        if [ $BUYER = ana ]; then curl -m 2 "$SHOP_URL/stock" -d seats=0 || touch gave-up; exit; fi
+        until [ -e gave-up ]; do sleep 0.1; done
+        curl "$SHOP_URL/stock" -d seats=0"#;
     folder.sh("1", script).fails(OVERSOLD, 2);
+    assert!(folder.path("gave-up").exists());
 }
 
 #[test]
 fn a_delay_that_grows_while_the_lock_is_busy_is_no_hang() {
     let Some(folder) = Folder::with_curl() else { return };
     let script = r#"
-        for delay in 0 0 600; do curl -f "$SHOP_URL/lock" -d name=gala -d wait=false && break; sleep $delay; done
+        for delay in 0 0 600; do curl -f "$SHOP_URL/lock" -d name=$PURCHASE -d wait=false && break; sleep $delay; done
         curl "$SHOP_URL/payment" -X POST | grep false || curl "$SHOP_URL/charge" -X POST"#;
     folder.sh("5 --timeout 5s", script).shows(0, "solved");
 }

@@ -1,6 +1,6 @@
 //! A program whose calls depend on more than its replies does not pass, and the message names the cause.
 
-use crate::support::{Folder, Run};
+use crate::support::{Folder, LANGS, Run, for_each_in_parallel};
 
 /// Whether the judge has a verdict depends on the moment at which the clock shows the next second. The cause does not.
 #[track_caller]
@@ -12,7 +12,8 @@ fn blames_the_clock(run: &Run, word: &str) {
 #[test]
 fn two_calls_at_once_are_named() {
     let Some(folder) = Folder::with_python() else { return };
-    for (lang, cause) in [("en", "made two calls at once"), ("es", "hizo dos llamadas a la vez")] {
+    let causes = [("en", "made two calls at once"), ("es", "hizo dos llamadas a la vez")];
+    for (lang, cause) in causes.into_iter().take(LANGS) {
         for attempt in ["reads_at_once same", "reads_at_once changing"] {
             let run = folder.run(&format!("7 --lang {lang} -- python3 attempts.py {attempt}"));
             assert!(!run.shows(3, cause).err.contains("clock"), "{run:?}");
@@ -36,15 +37,16 @@ fn a_key_that_changes_only_in_some_runs_is_named() {
 #[test]
 fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
-    for (number, attempt) in [
-        (6, "charges clock 9"),
-        (5, "looks_and_charges_by_the_clock"),
-        (6, "charges start 9"),
-        (1, "locked clock sell"),
-    ] {
-        blames_the_clock(&folder.run(&format!("{number} -- python3 attempts.py {attempt}")), "clock");
-    }
-    blames_the_clock(&folder.run("6 --lang es -- python3 attempts.py charges clock 9"), "reloj");
+    let cases = [
+        ("6", "charges clock 9", "clock"),
+        ("5", "looks_and_charges_by_the_clock", "clock"),
+        ("6", "charges start 9", "clock"),
+        ("1", "locked clock sell", "clock"),
+        ("6 --lang es", "charges clock 9", "reloj"),
+    ];
+    for_each_in_parallel(cases.into_iter(), |(arguments, attempt, word)| {
+        blames_the_clock(&folder.run(&format!("{arguments} -- python3 attempts.py {attempt}")), word);
+    });
 }
 
 #[test]

@@ -2,21 +2,20 @@
 //! model.
 //!
 //! Exempt are programs that loop without a call: the judge can only wait for their timeout, which `bad_programs` tests.
+//!
+//! The quick run tries one exercise about seats and one about payments.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::support::{Folder, Run, python};
+use crate::support::{Folder, Run, for_each_in_parallel, python};
 
 const SEED: &str = "1";
 /// For each exercise and each kind of verdict, see `generate.py`. The variable `MUTANTS` sets another number; 1000 tries all.
-const CASES_MAX: &str = "5";
-/// The judge waits for the clock before each pass.
-const THREADS: usize = 4;
+const CASES_MAX: &str = if thorough::enabled!() { "5" } else { "1" };
 
 fn agrees(number: usize) {
     let Some(folder) = Folder::with_python() else { return };
-    folder.write("shop.py", include_str!("../mutants/shop.py"));
     let solution = folder.run(&format!("{number} --solution")).out;
     let count = std::env::var("MUTANTS").unwrap_or(CASES_MAX.into());
     let mut generate = python();
@@ -25,24 +24,13 @@ fn agrees(number: usize) {
         Run::of(generate.args([&number.to_string(), SEED, &count, &solution]).current_dir(folder.path(".")));
     let cases: Vec<_> = list.shows(0, "").out.lines().map(|line| line.split_once(' ').unwrap()).collect();
 
-    let pending =
-        Mutex::new(cases.iter().filter(|(_, kind)| *kind != "exempt: it has a loop without a call"));
-    let next = || pending.lock().unwrap().next();
+    let judged = cases.iter().filter(|(_, kind)| *kind != "exempt: it has a loop without a call");
     let disagreements = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for _ in 0..THREADS {
-            scope.spawn(|| {
-                while let Some((file, kind)) = next() {
-                    let run = folder.run(&format!("{number} -- python3 {file}"));
-                    if !is_expected(kind, &run) {
-                        let source = folder.read(file);
-                        disagreements
-                            .lock()
-                            .unwrap()
-                            .push(format!("{kind}:\n{source}\n{}{}", run.out, run.err));
-                    }
-                }
-            });
+    for_each_in_parallel(judged, |(file, kind)| {
+        let run = folder.run(&format!("{number} -- python3 {file}"));
+        if !is_expected(kind, &run) {
+            let source = folder.read(file);
+            disagreements.lock().unwrap().push(format!("{kind}:\n{source}\n{}{}", run.out, run.err));
         }
     });
 
@@ -70,16 +58,19 @@ fn mutants_of_the_race() {
     agrees(1);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_early_release() {
     agrees(2);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_paused_holder() {
     agrees(3);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_holder_who_writes_first() {
     agrees(4);
@@ -90,11 +81,13 @@ fn mutants_of_the_double_click() {
     agrees(5);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_lost_reply() {
     agrees(6);
 }
 
+#[thorough::only]
 #[test]
 fn mutants_of_the_two_locks() {
     agrees(7);

@@ -5,7 +5,7 @@ use std::process::Command;
 use exercises::Lang;
 use exercises::plan::Part;
 
-use crate::support::{Folder, Run};
+use crate::support::{Folder, LANGS, Run, for_each_in_parallel};
 
 const FILES: [&str; 7] = [
     "01-race",
@@ -25,25 +25,47 @@ fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
 
 #[test]
 fn python_starters_fail_and_solutions_pass() {
-    let Some(folder) = Folder::with_python() else { return };
-    for (number, file, failure) in exercises() {
+    let (Some(folder), Some(fast)) = (Folder::with_python_starters(), Folder::with_python()) else { return };
+    // A pass needs hundreds of starts, so the quick run gives the solutions the `shop.py` that loads quickly.
+    let for_solutions = if thorough::enabled!() { &folder } else { &fast };
+    for_each_in_parallel(exercises(), |(number, file, failure)| {
         folder.run(&format!("{number} -- python3 {file}.py")).shows(1, failure);
-        folder.write("mine.py", &folder.run(&format!("{number} --solution")).out);
-        folder.run(&format!("{number} -- python3 mine.py")).shows(0, "solved");
-    }
+        for_solutions.write(&format!("my-{file}.py"), &folder.run(&format!("{number} --solution")).out);
+        for_solutions.run(&format!("{number} -- python3 my-{file}.py")).shows(0, "solved");
+    });
+}
+
+#[test]
+fn each_call_of_the_python_helper_works() {
+    let Some(folder) = Folder::with_python_starters() else { return };
+    let code = [
+        "from shop import *",
+        "print(lock('a', 'b'), try_lock('b'), holds('a'), unlock('a'), holds('b'), try_lock('b'), EVENTS)",
+        "print(read('gala', token=2), write(0, token=1), write(0, version=7), write(0, token=2, version=1))",
+        "print(is_paid(), charge(PURCHASE), charge(PURCHASE), record_payment(), record_payment(), is_paid())",
+        "raise SystemExit(9)",
+    ];
+    folder.write("mine.py", &code.join("\n"));
+    folder
+        .run("1 -- python3 mine.py")
+        .shows(3, "| 1 None True None False 2 ['gala']\n")
+        .shows(3, "| Stock(seats=1, version=1) False False True\n")
+        .shows(3, "| False True True True False True");
 }
 
 #[test]
 fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
+    const EXERCISES: usize = if thorough::enabled!() { FILES.len() } else { 1 };
     let Some(folder) = Folder::with_node("en") else { return };
-    for (number, file, failure) in exercises() {
+    for_each_in_parallel(exercises().take(EXERCISES), |(number, file, failure)| {
         folder.run(&format!("{number} -- node {file}.mjs")).shows(1, failure);
-        folder.write("mine.mjs", &folder.run(&format!("{number} --solution")).out);
+        folder.write(&format!("my-{file}.mjs"), &folder.run(&format!("{number} --solution")).out);
         let next = Part::Exercise(number).what_follows("last-ticket", Lang::En);
-        folder.run(&format!("{number} -- node mine.mjs")).shows(0, "solved").shows(0, &next);
-    }
+        folder.run(&format!("{number} -- node my-{file}.mjs")).shows(0, "solved").shows(0, &next);
+    });
 }
 
+#[thorough::only]
 #[test]
 fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     let folder = Folder::new();
@@ -58,14 +80,14 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
         folder.write(&format!("{file}.rs"), &folder.run(&format!("{number} --solution")).out);
     }
     build("solutions");
-    for (number, file, failure) in exercises() {
+    for_each_in_parallel(exercises(), |(number, file, failure)| {
         for (target, status, text, runs) in [("starters", 1, failure, 20), ("solutions", 0, "solved", 2)] {
             let judge = || folder.run(&format!("{number} -- {target}/debug/{file}"));
             let first = judge();
             first.shows(status, text);
             (1..runs).for_each(|_| assert_eq!(judge().out, first.out));
         }
-    }
+    });
 }
 
 #[test]
@@ -74,7 +96,7 @@ fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
     // It never answers.
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = format!("http://{}", proxy.local_addr().unwrap());
-    for (lang, solved) in [("en", "solved"), ("es", "resuelto")] {
+    for (lang, solved) in [("en", "solved"), ("es", "resuelto")].into_iter().take(LANGS) {
         let page = folder.run(&format!("calls --lang {lang}")).out;
         folder.write("buy.sh", page.split_once("```sh").unwrap().1.split_once("```").unwrap().0);
         let mut judge = folder.command(&format!("1 --lang {lang} -- sh buy.sh"));

@@ -3,9 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex};
 
 use tempfile::TempDir;
+
+/// How many of the two languages of the messages a slow test tries.
+pub(crate) const LANGS: usize = if thorough::enabled!() { 2 } else { 1 };
 
 pub(crate) struct Folder(TempDir);
 
@@ -21,15 +24,22 @@ impl Folder {
         Self(TempDir::new().unwrap())
     }
 
-    /// Has the Python starters and `attempts.py`. Skips the test if Python is missing.
+    /// Has the Python starters, `attempts.py`, and a `shop.py` that loads quickly. Skips the test if Python is missing.
     pub(crate) fn with_python() -> Option<Self> {
+        let folder = Self::with_python_starters()?;
+        folder.write("shop.py", include_str!("../mutants/shop.py"));
+        folder.write("attempts.py", include_str!("../attempts.py"));
+        Some(folder)
+    }
+
+    /// Has the files that a learner gets for Python. Skips the test if Python is missing.
+    pub(crate) fn with_python_starters() -> Option<Self> {
         if PYTHON.is_none() {
             testkit::skip("python3; install it with your package manager");
             return None;
         }
         let folder = Self::new();
         folder.run("init").shows(0, "wrote shop.py");
-        folder.write("attempts.py", include_str!("../attempts.py"));
         Some(folder)
     }
 
@@ -108,6 +118,18 @@ impl Run {
         self.shows(1, &format!("not yet: {reason}"));
         assert_eq!(self.out.lines().skip(2).take_while(|line| !line.is_empty()).count(), steps, "{self:?}");
     }
+}
+
+/// Checks a few cases at a time, because the judge waits for the clock before each pass.
+pub(crate) fn for_each_in_parallel<T>(cases: impl Iterator<Item = T> + Send, check: impl Fn(T) + Sync) {
+    const THREADS: usize = 4;
+    let pending = Mutex::new(cases);
+    let next = || pending.lock().unwrap().next();
+    std::thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| std::iter::from_fn(next).for_each(&check));
+        }
+    });
 }
 
 /// Call it only after [`Folder::with_python`].

@@ -50,6 +50,16 @@ fn each_event_has_its_own_stock() {
 }
 
 #[test]
+fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
+    let Some(folder) = Folder::with_python() else { return };
+    let said =
+        folder.run("7 -- python3 attempts.py locks_together").shows(0, "solved").out.replace('\n', " ");
+    for (rock, jazz) in [(1, 1), (1, 2), (2, 1), (0, 2), (2, 0), (100, 50)] {
+        assert!(said.contains(&format!("stocks of {rock} (rock) and {jazz} (jazz)")), "{said}");
+    }
+}
+
+#[test]
 fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     check(&[
         (7, "gives_up 1", 1, "no ticket was sold"),

@@ -19,8 +19,8 @@ def write(seats, *, event=None, token=None, version=None, tickets=1):
     return "ok" in call("POST /stock", seats=seats, event=event, token=token, version=version, tickets=tickets)
 
 
-def lock(name):
-    return call("POST /lock", name=name, wait=True)["token"]
+def lock(*names):
+    return call("POST /lock", name="&name=".join(names), wait=True)["token"]
 
 
 def try_lock(name):
