@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use testkit::Program;
 
 use crate::toy::ToyShop;
-use crate::{has_row, loadtest, report};
+use crate::{for_each_at_once, has_row, loadtest, report};
 
 const READY_WITHIN: Duration = Duration::from_secs(120);
 const SMALL: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
@@ -76,47 +76,44 @@ fn side(out: &Path, experiment: usize, setting: &str) -> Value {
     sides.as_array().unwrap().iter().find(|side| side["setting"] == setting).unwrap().clone()
 }
 
-#[tokio::test]
-async fn the_lock_alone_fails_in_each_service_if_its_instances_lock_in_different_clusters() {
+/// Runs an experiment on a shop whose instances lock in different clusters, and checks that the lock of this service fails.
+async fn the_lock_alone_fails(service: &str, experiment: &str, damage: &str) -> Programs {
     let shop =
         Programs::start(|_, at, clusters| format!("--enable-faults --lock-urls {}", clusters[at])).await;
-    let http = service_kit::http_client();
-    for (at, (service, experiment, damage)) in [
-        ("inventory", "last-tickets", "oversold"),
-        ("checkout", "double-click", "double_charged"),
-        ("billing", "delivered-twice", "double_charged"),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        // Both instances are then between their read and their write at the same time, on any machine.
-        let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
-        http.put(&point)
-            .json(&json!({ "effect": "delay=200ms" }))
-            .send()
-            .await
-            .unwrap()
-            .error_for_status()
-            .unwrap();
-        let (status, text) =
-            shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
-        http.delete(&point).send().await.unwrap().error_for_status().unwrap();
+    // Billing has no breakpoint, and the buyers of a comparison name none. With this delay, each of the 20 buyers is
+    // nearly certain to meet another request between its read and its write, and one such meeting is enough.
+    let point = format!("{}/v1/faults/{service}.critical-section", shop.door);
+    let armed = service_kit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
+    armed.unwrap().error_for_status().unwrap();
+    let (status, text) =
+        shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
 
-        let alone = side(shop.folder.path(), 0, "raft-unfenced");
-        let count = alone["rounds"][0][damage].as_i64().unwrap();
-        assert_eq!((status, &alone["verdict"], count > 0), (Some(1), &json!("fail"), true), "{service}");
-        assert_eq!(
-            alone["rounds"][0]["refused_writes"][service], 0,
-            "no check has helped the lock of {service}"
-        );
-        assert!(text.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
-        // The fence of the money needs the tokens of one cluster. Inventory's version does not.
-        if at == 0 {
-            let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
-            assert_eq!(checked[damage], 0);
-            assert!(checked["refused_writes"][service].as_u64().unwrap() > 0, "the check has done the work");
-        }
-    }
+    let alone = side(shop.folder.path(), 0, "raft-unfenced");
+    let count = alone["rounds"][0][damage].as_i64().unwrap();
+    assert_eq!((status, &alone["verdict"], count > 0), (Some(1), &json!("fail"), true));
+    assert_eq!(alone["rounds"][0]["refused_writes"][service], 0, "no check has helped the lock");
+    assert!(text.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
+    shop
+}
+
+#[tokio::test]
+async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_clusters() {
+    let shop = the_lock_alone_fails("inventory", "last-tickets", "oversold").await;
+    // The fence of the money needs the tokens of one cluster. Inventory's version does not.
+    let checked = &side(shop.folder.path(), 0, "raft")["rounds"][0];
+    assert_eq!(checked["oversold"], 0);
+    assert!(checked["refused_writes"]["inventory"].as_u64().unwrap() > 0, "the check has done the work");
+}
+
+#[tokio::test]
+async fn the_lock_alone_fails_in_checkout_if_its_instances_lock_in_different_clusters() {
+    the_lock_alone_fails("checkout", "double-click", "double_charged").await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn the_lock_alone_fails_in_billing_if_its_instances_lock_in_different_clusters() {
+    the_lock_alone_fails("billing", "delivered-twice", "double_charged").await;
 }
 
 #[tokio::test]
@@ -152,15 +149,17 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
 
 #[tokio::test]
 async fn buyers_who_do_not_compete_are_no_evidence() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    for (buyers, status, row) in [
+    let cases = [
         ("--buyers 1 --capacity 1", 2, "1 buyer wants 1 seat inventory – – unknown"),
         ("--buyers 3 --capacity 1 --events 3", 2, "3 buyers want 3 seats inventory – – unknown"),
         ("--buyers 9 --capacity 9", 0, "9 buyers want 9 seats inventory – – untested"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(buyers, status, row)| {
+        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
         let words =
             format!("compare --strategies raft --rounds 1 --no-storm {buyers} --target {}", toy.base());
         let (exit, text) = loadtest(&words, out.path()).await;
         assert_eq!((exit, has_row(&text, row)), (Some(status), true), "{buyers}");
-    }
+    })
+    .await;
 }

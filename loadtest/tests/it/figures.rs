@@ -1,8 +1,27 @@
 //! The experiments show their effect, and each figure means what it says.
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, has_row, loadtest, report};
+use crate::{command, for_each_at_once, has_row, loadtest, report};
 
+/// These two experiments force their order of events, so two buyers are enough.
+#[tokio::test]
+async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protection() {
+    let out = tempfile::tempdir().unwrap();
+    let mut command =
+        command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
+    let (status, text) = crate::run(command.env("SESSION_TTL_MS", "2000")).await;
+    assert_eq!(status, Some(0));
+    let report = report(out.path());
+    for (at, damage, count) in [(0, "double_charged", 2), (1, "oversold", 1)] {
+        let [open, guarded] = [0, 1].map(|side| &report["experiments"][at]["sides"][side]["rounds"][0]);
+        assert_eq!((&open["verdict"], &open[damage]), (&"race reproduced".into(), &count.into()));
+        assert_eq!((&guarded["verdict"], &guarded[damage]), (&"pass".into(), &0.into()));
+    }
+    assert!(has_row(&text, "a lock holder is paused inventory – 1 0"), "{text}");
+}
+
+/// Nothing helps the races about money here: a comparison must show them by itself.
+#[thorough::only]
 #[tokio::test]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let out = tempfile::tempdir().unwrap();
@@ -101,12 +120,13 @@ async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
 async fn goose_opens_a_controller_only_if_it_is_asked_to() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
     let asked = format!(" --telnet-port {}", testkit::free_ports(1)[0]);
-    for (flag, is_open) in [("", false), (&*asked, true)] {
+    for_each_at_once([("", false), (&*asked, true)], async |(flag, is_open)| {
         let words = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
         let (status, text) =
             crate::run(crate::command(&words, out.path()).env("RUST_LOG", "goose::controller=info")).await;
         assert_eq!((status, text.to_lowercase().contains("telnet")), (Some(0), is_open));
-    }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -14,8 +14,10 @@ mod profiles;
 mod surroundings;
 
 use std::path::Path;
-use std::process::Output;
+use std::process::{Output, Stdio};
 
+use futures::StreamExt as _;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
 
@@ -41,6 +43,12 @@ async fn run(command: &mut Command) -> (Option<i32>, String) {
     eprintln!("{command:?}\n{text}");
     assert!(!text.contains("users launched"), "goose has printed its own lines");
     (status.code(), text)
+}
+
+/// Checks several cases at a time. Each run of goose spends half a second waiting for its timers.
+async fn for_each_at_once<T>(cases: impl IntoIterator<Item = T>, check: impl AsyncFn(T)) {
+    const CASES_MAX: usize = 8;
+    futures::stream::iter(cases).for_each_concurrent(CASES_MAX, |case| check(case)).await;
 }
 
 async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
@@ -89,7 +97,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
 async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
     let out = tempfile::tempdir().unwrap();
     let words =
-        "sale --users 10 --increase-rate 10 --run-time 3s --events 4 --capacity 3 --report-file sale.html";
+        "sale --users 10 --increase-rate 100 --run-time 1s --events 4 --capacity 3 --report-file sale.html";
     let (status, text) = loadtest(words, out.path()).await;
     assert_eq!(status, Some(0));
     let (metrics, audit) = text.split_once("\nverdict  ").expect("the audit comes after the metrics");
@@ -101,12 +109,24 @@ async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
 
 #[tokio::test]
 async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise() {
+    const METRICS: &str = "PER REQUEST METRICS";
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    for (flag, expected) in [("", 1..=1), (" --no-print-metrics", 0..=0), (" --running-metrics 1", 2..=9)] {
-        let words = format!("sale --users 1 --run-time 1s --host {}{flag}", toy.base());
-        let (_, text) = loadtest(&words, out.path()).await;
-        assert!(expected.contains(&text.matches("PER REQUEST METRICS").count()), "{flag}");
-    }
+    let sale = |flags: &str| command(&format!("sale --users 1 {flags} --host {}", toy.base()), out.path());
+    let count = async |flags| run(&mut sale(flags)).await.1.matches(METRICS).count();
+    let repeats = async {
+        let mut process = sale("--run-time 60s --running-metrics 1")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        for _ in 0..2 {
+            while !lines.next_line().await.unwrap().expect("metrics during the sale").contains(METRICS) {}
+        }
+    };
+    let (usual, silent, ()) =
+        tokio::join!(count("--run-time 1s"), count("--run-time 1s --no-print-metrics"), repeats);
+    assert_eq!((usual, silent), (1, 0));
 }
 
 #[tokio::test]
@@ -138,17 +158,19 @@ async fn nothing_to_run_gives_status_3() {
 
 #[tokio::test]
 async fn a_missed_threshold_gives_status_4() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    for (threshold, missed) in [("sold == 0", "sold == 0, it was "), ("p99 < 0.001", "p99 < 0.001, it was ")]
-    {
+    let sale = async |threshold: &str| {
+        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
         let script = format!("stages = [{{ duration = '1s', target = 3 }}]\nthresholds = ['{threshold}']");
         std::fs::write(out.path().join("script.toml"), script).unwrap();
         let words = format!("sale --script script.toml --host {}", toy.base());
         let (status, text) = loadtest(&words, out.path()).await;
         assert_eq!(status, Some(4), "{threshold}");
-        assert!(text.contains(&format!("threshold missed: {missed}")), "{text}");
-    }
-    let words =
-        format!("compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target {}", toy.base());
-    assert_eq!(loadtest(&words, out.path()).await.0, Some(4));
+        assert!(text.contains(&format!("threshold missed: {threshold}, it was ")), "{text}");
+    };
+    let compare = async {
+        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+        let words = "compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target";
+        assert_eq!(loadtest(&format!("{words} {}", toy.base()), out.path()).await.0, Some(4));
+    };
+    tokio::join!(sale("sold == 0"), sale("p99 < 0.001"), compare);
 }

@@ -10,7 +10,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Child;
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, report};
+use crate::{command, for_each_at_once, report};
 
 const SMALL: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
 const WITHIN: Duration = Duration::from_secs(60);
@@ -34,13 +34,14 @@ fn write_script(out: &Path, lines: usize) {
 
 #[tokio::test]
 async fn with_closed_outputs_a_comparison_writes_its_report_and_gives_its_status() {
-    for (defect, status) in [(None, 0), (Some(Defect::SellsForever), 1)] {
+    for_each_at_once([(None, 0), (Some(Defect::SellsForever), 1)], async |(defect, status)| {
         let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
         let run =
             start(&format!("{SMALL} --target {}", toy.base()), out.path(), closed_pipe(), closed_pipe());
         assert_eq!(end_of(run, None).await.status.code(), Some(status));
         assert!(report(out.path())["strategies"][0]["rounds"][0]["sold"].as_u64() >= Some(5));
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -85,6 +86,7 @@ async fn a_summary_on_a_full_disk_fails_the_run() {
     assert!(String::from_utf8_lossy(&ended.stderr).contains("No space left"), "{ended:?}");
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_slow_reader_gets_every_line() {
     let out = tempfile::tempdir().unwrap();

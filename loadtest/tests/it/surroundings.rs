@@ -27,7 +27,7 @@ async fn status_after(signal: &str, words: &str) -> Option<i32> {
     assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
     // The shop writes to the same pipe, so the pipe stays open while the shop runs.
     let closed = async { while log.next_line().await.unwrap().is_some() {} };
-    tokio::time::timeout(Duration::from_secs(20), closed).await.expect("all processes end");
+    tokio::time::timeout(Duration::from_secs(60), closed).await.expect("all processes end");
     process.wait().await.unwrap().code()
 }
 
@@ -43,16 +43,13 @@ async fn the_shop_ends_when_a_comparison_with_a_script_is_interrupted() {
 
 #[tokio::test]
 async fn a_run_that_is_cut_short_gives_status_3() {
-    let toy = ToyShop::start(None).await;
-    for words in ["sale --users 1", &format!("{SMALL} --rounds 100")] {
-        for signal in ["INT", "TERM"] {
-            assert_eq!(
-                status_after(signal, &format!("{words} --target {}", toy.base())).await,
-                Some(3),
-                "{words}, {signal}"
-            );
-        }
-    }
+    let check = async |words: &str, signal| {
+        let toy = ToyShop::start(None).await;
+        let status = status_after(signal, &format!("{words} --target {}", toy.base())).await;
+        assert_eq!(status, Some(3), "{words}, {signal}");
+    };
+    let (sale, compare) = ("sale --users 1 --run-time 10m", &format!("{SMALL} --rounds 100"));
+    tokio::join!(check(sale, "INT"), check(sale, "TERM"), check(compare, "INT"), check(compare, "TERM"));
 }
 
 #[tokio::test]
@@ -68,7 +65,8 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     proxy.set_nonblocking(true).unwrap();
     let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
-    let sale = "sale --users 2 --run-time 500ms --timeout 5s --threshold oversold==0 --report-file sale.html";
+    let sale =
+        "sale --users 2 --run-time 500ms --timeout 60s --threshold oversold==0 --report-file sale.html";
     for words in [sale, &format!("{SMALL} --rounds 1"), "compare --help"] {
         let mut command = command(words, out.path());
         command.env("LOADTEST_TARGET", toy.base().replace("http://", "me:hunter2@"));

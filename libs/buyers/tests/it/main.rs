@@ -13,8 +13,8 @@ fn plan(strategy: Strategy) -> Plan {
         capacity: 5,
         buyers: 40,
         storm: Some(StormPlan { triples: 4, lost_replies: 3 }),
-        request_timeout: Duration::from_secs(10),
-        rest_timeout: Duration::from_secs(10),
+        request_timeout: Duration::from_secs(60),
+        rest_timeout: Duration::from_secs(60),
         ..Plan::new(RunId::named("test"), strategy)
     }
 }

@@ -1,4 +1,7 @@
 //! A shop in memory: one mutex, five routes, and a defect on request.
+//!
+//! A round counts only if its buyers have overlapped, and this shop is fast enough to serve them one after the other. So it
+//! answers the first purchase of a burst only when the second one has arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -9,6 +12,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 /// What is wrong with it.
 #[derive(Clone, Copy, PartialEq)]
@@ -42,6 +46,15 @@ struct Books {
 struct Toy {
     books: Arc<Mutex<Books>>,
     defect: Option<Defect>,
+    crowd: watch::Sender<Crowd>,
+}
+
+/// The buyers since the last event was created.
+#[derive(Default)]
+struct Crowd {
+    /// Only the buyers of a burst connect in advance.
+    connected: usize,
+    purchases: usize,
 }
 
 pub(crate) struct ToyShop {
@@ -52,7 +65,7 @@ pub(crate) struct ToyShop {
 
 impl ToyShop {
     pub(crate) async fn start(defect: Option<Defect>) -> Self {
-        let toy = Toy { books: Arc::default(), defect };
+        let toy = Toy { books: Arc::default(), defect, crowd: watch::Sender::default() };
         let app = axum::Router::new()
             .route("/healthz", get(health))
             .route("/v1/events", post(create))
@@ -91,6 +104,7 @@ async fn create(State(toy): State<Toy>, Json(event): Json<Value>) -> Response {
     let id = event["id"].as_str().expect("an id").to_owned();
     let capacity = event["capacity"].as_i64().expect("a capacity");
     toy.books.lock().expect("not poisoned").capacity.insert(id.clone(), capacity);
+    toy.crowd.send_replace(Crowd::default());
     let view = json!({"id": id, "name": event["name"], "capacity": capacity, "price": event["price"],
         "available": capacity, "held": 0, "sold": 0, "oversold": 0, "availability": "available",
         "created_at": chrono::Utc::now()});
@@ -98,6 +112,7 @@ async fn create(State(toy): State<Toy>, Json(event): Json<Value>) -> Response {
 }
 
 async fn health(State(toy): State<Toy>) {
+    toy.crowd.send_modify(|crowd| crowd.connected += 1);
     let mut books = toy.books.lock().expect("not poisoned");
     let is_early = books.capacity.keys().any(|event| event.starts_with("round"))
         && !books.sales.iter().any(|(event, ..)| event.starts_with("round"));
@@ -128,13 +143,17 @@ async fn buy(State(toy): State<Toy>, headers: HeaderMap, Json(order): Json<Value
         toy.defect != Some(Defect::ClosesConnections) || !event.starts_with("round"),
         "closes the connection"
     );
-    let mut books = toy.books.lock().expect("not poisoned");
     if toy.defect == Some(Defect::IsBusyAtFirst)
         && event.starts_with("round")
-        && books.seen_keys.insert(key.clone())
+        && toy.books.lock().expect("not poisoned").seen_keys.insert(key.clone())
     {
         return ([("retry-after", "0")], problem(503, "lock-unavailable")).into_response();
     }
+    if event.starts_with("round") {
+        toy.crowd.send_modify(|crowd| crowd.purchases += 1);
+        _ = toy.crowd.subscribe().wait_for(|crowd| crowd.connected < 2 || crowd.purchases >= 2).await;
+    }
+    let mut books = toy.books.lock().expect("not poisoned");
     if toy.defect != Some(Defect::ForgetsKeys)
         && let Some((status, body)) = books.by_key.get(&key).cloned()
     {

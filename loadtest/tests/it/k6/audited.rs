@@ -4,9 +4,9 @@ use buyers::Shop;
 use loadtest::target::Target;
 use ticketing_types::EventId;
 
-use super::script;
+use super::{OVERTAKE, script};
 use crate::toy::{Defect, ToyShop};
-use crate::{has_row, loadtest};
+use crate::{for_each_at_once, has_row, loadtest};
 
 /// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must return an id.
 fn buyers(body: &str) -> tempfile::TempDir {
@@ -19,7 +19,7 @@ fn buyers(body: &str) -> tempfile::TempDir {
           post('/v1/events', {{ id, name: 'Gala', capacity, price: {{ amount_minor: 1, currency: 'EUR' }} }}, {{}}, type);
         const buy = (events, more, card = 'card_ok') =>
           post('/v1/purchases', {{ buyer: `b-${{__VU}}`, items: events.map((event_id) => ({{ event_id, quantity: 1 }})), card }}, more);
-        {body}"
+        {OVERTAKE} {body}"
     ))
 }
 
@@ -115,7 +115,7 @@ async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
 async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
     let target = start().await;
     create(&target.shop, "roomy", 1000).await;
-    for (strategy, purchase, note) in [
+    let cases = [
         (
             "atomic",
             "create(`own-${__VU}`, 1); buy([`own-${__VU}`])",
@@ -126,12 +126,14 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
             "buy(['roomy'], { 'Payment-Key': 'fresh' }, __VU == 1 ? 'card_lost_reply' : 'card_ok')",
             "fresh payment keys",
         ),
-        ("none", "buy(['spare'], { Fault: 'inventory.critical-section=delay=500ms' })", "spare: I1: "),
-    ] {
+        ("none", "overtake((more) => buy(['spare'], more))", "spare: I1: "),
+    ];
+    for_each_at_once(cases, async |(strategy, purchase, note)| {
         let setup =
             if strategy == "none" { "export const setup = () => { create('spare', 1000); };" } else { "" };
         let body = format!("{setup} export default () => {{ {purchase}; }};");
         let (_, text, words) = compare(target.shop.base(), strategy, &body).await;
         assert!(words.contains(note), "{text}");
-    }
+    })
+    .await;
 }

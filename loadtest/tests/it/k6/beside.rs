@@ -6,6 +6,8 @@ use std::path::Path;
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use super::has_k6;
+
 /// Returns a folder with these files.
 pub(super) fn folder(files: &[(&str, &str)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
@@ -36,8 +38,7 @@ pub(super) async fn same_as(folder: &Path, [our_line, k6_line]: [&str; 2], statu
         Vec::from_iter(lines).join("\n")
     };
     let ours = marked("loadtest", ours(folder, our_line).await);
-    if Command::new("k6").arg("version").output().await.is_err() {
-        testkit::skip("k6 1.2 on the PATH: https://grafana.com/docs/k6/latest/set-up/install-k6/");
+    if !has_k6() {
         return ours;
     }
     let theirs =

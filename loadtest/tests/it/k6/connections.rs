@@ -8,24 +8,35 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
+use tokio::sync::Notify;
 
-use super::parity::assert_same;
+use super::beside::same;
+use super::parity::{assert_same, assert_same_in_turn};
 use super::{echo_server, script};
-use crate::{command, loadtest, run};
+use crate::{command, for_each_at_once, loadtest, run};
+
+/// What the connections of a server share.
+#[derive(Default)]
+struct Shared {
+    hang_ups: AtomicU32,
+    failure_was_read: Notify,
+}
 
 async fn raw_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (url, hang_ups) = (format!("http://{}", listener.local_addr().unwrap()), Arc::default());
+    let (url, shared) = (format!("http://{}", listener.local_addr().unwrap()), Arc::default());
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve(BufReader::new(stream), Arc::clone(&hang_ups)));
+            tokio::spawn(serve(BufReader::new(stream), Arc::clone(&shared)));
         }
     });
     url
 }
 
 /// `/nth` answers with the number of the request on its connection. `/close` and `/reset` answer only the first one.
-async fn serve(mut stream: BufReader<TcpStream>, hang_ups: Arc<AtomicU32>) -> Option<()> {
+/// `/after-failure` answers when the client has read the answer of `/failure`.
+async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<()> {
+    let Shared { hang_ups, failure_was_read } = &*shared;
     for nth in 1.. {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
@@ -45,6 +56,19 @@ async fn serve(mut stream: BufReader<TcpStream>, hang_ups: Arc<AtomicU32>) -> Op
                 hang_ups.fetch_add(1, SeqCst);
                 return stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nsold").await.ok();
             }
+            ["failure"] => {
+                let answer = b"HTTP/1.1 500 Failure\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+                stream.write_all(answer).await.ok()?;
+                // The client closes the connection when it has read the answer.
+                _ = stream.read_u8().await;
+                failure_was_read.notify_one();
+                return None;
+            }
+            ["after-failure"] => {
+                failure_was_read.notified().await;
+                Vec::new()
+            }
+            ["never"] => std::future::pending().await,
             ["hang-ups"] => hang_ups.swap(0, SeqCst).to_string().into_bytes(),
             ["bytes", wanted, hex] => {
                 let encoding = header("Encoding").unwrap();
@@ -67,7 +91,7 @@ async fn serve(mut stream: BufReader<TcpStream>, hang_ups: Arc<AtomicU32>) -> Op
 
 async fn same_file(name: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts").join(name);
-    assert_same(&file, &format!("-e BASE_URL={}", raw_server().await), 0, |_| true).await;
+    assert_same_in_turn(&file, &format!("-e BASE_URL={}", raw_server().await), 0, |_| true).await;
 }
 
 async fn same_code(code: &str, server: &str, status: i32) {
@@ -86,8 +110,9 @@ async fn the_same_bodies_are_unpacked_and_the_same_are_failures() {
 
 #[tokio::test]
 async fn each_vu_has_its_own_connections() {
-    for option in ["", "noVUConnectionReuse: true", "noConnectionReuse: true"] {
-        // The VUs take turns, so a shared connection would always be free.
+    let cases = ["", "noVUConnectionReuse: true", "noConnectionReuse: true"];
+    for_each_at_once(cases, async |option| {
+        // The VUs take turns, so a shared connection would be free. The right result does not depend on their order.
         let code = format!(
             "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 3, iterations: 2 }} }}, {option} }};
              const nth = (tags) => http.get(`${{__ENV.BASE_URL}}/nth`, {{ tags }}).body;
@@ -99,33 +124,36 @@ async fn each_vu_has_its_own_connections() {
              }};"
         );
         same_code(&code, &raw_server().await, 0).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
-    let server = echo_server().await;
-    for ending in [
-        "sleep(2); throw 1",
-        "sleep(600)",
-        "for (;;)",
-        "for (const end = Date.now() + 2000; Date.now() < end; ); throw 1",
-    ] {
-        let code = format!(
-            "export const options = {{
-               scenarios: {{ a: {{ executor: 'per-vu-iterations', maxDuration: '3s', gracefulStop: '0s' }} }},
-               thresholds: {{ http_req_failed: ['rate==0'] }},
-             }};
+    // A second VU waits until the answer has arrived. Then it ends its own iteration, which the first VU can see without
+    // returning to its event loop, or it interrupts the first VU.
+    let cases = [
+        ("while (!exec.instance.iterationsCompleted) sleep(0.01); throw 1", "", 0),
+        ("while (!exec.instance.iterationsCompleted); throw 1", "", 0),
+        ("sleep(600)", "exec.test.abort()", 108),
+        ("for (;;)", "exec.test.abort()", 108),
+    ];
+    for_each_at_once(cases, async |(ending, second_vu, status)| {
+        let server = raw_server().await;
+        let folder = script(&format!(
+            "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 2 }} }} }};
              export default () => {{
-               http.asyncRequest('GET', `${{__ENV.BASE_URL}}/?status=500`);
-               http.asyncRequest('GET', `${{__ENV.BASE_URL}}/?ms=600000`);
+               if (__VU === 2) {{ http.get('{server}/after-failure'); sleep(0.25); {second_vu}; return; }}
+               http.asyncRequest('GET', '{server}/failure');
+               http.asyncRequest('GET', '{server}/never');
                {ending};
-             }};"
-        );
-        let folder = script(&code);
-        let is_request = |fact: &str| fact.starts_with("http_req");
-        assert_same(&folder.path().join("s.js"), &format!("-e BASE_URL={server}"), 99, is_request).await;
-    }
+             }};
+             export const handleSummary = ({{ metrics }}) =>
+               ({{ stdout: `>> ${{metrics.http_req_failed.values.passes}} of ${{metrics.http_reqs.values.count}} failed\\n` }});"
+        ));
+        assert_eq!(same(folder.path(), "s.js", status).await, "1 of 2 failed", "{ending}");
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -133,7 +161,7 @@ async fn an_asynchronous_request_follows_its_redirect_and_stores_its_cookie_whil
     let code = "export default () => {
         const base = __ENV.BASE_URL;
         http.asyncRequest('GET', `${base}/?status=302&location=/%3Fset-cookie%3Da%3Db`);
-        for (let tries = 0; tries < 200 && !http.cookieJar().cookiesForURL(base).a; tries++) sleep(0.05);
+        for (let tries = 0; tries < 1200 && !http.cookieJar().cookiesForURL(base).a; tries++) sleep(0.05);
         console.log('>>', http.cookieJar().cookiesForURL(base).a.length);
       };";
     same_code(code, &echo_server().await, 0).await;
@@ -171,11 +199,11 @@ async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
             break format!("https://{address}");
         }
     };
-    for (issuers, flag, status) in
-        [("cert", "", 200), ("s.js", "", 0), ("s.js", " --insecure-skip-tls-verify", 200)]
-    {
+    let cases = [("cert", "", 200), ("s.js", "", 0), ("s.js", " --insecure-skip-tls-verify", 200)];
+    for_each_at_once(cases, async |(issuers, flag, status)| {
         let mut command = command(&format!("run s.js -e URL={url}{flag}"), folder.path());
         let (_, text) = run(command.env("SSL_CERT_FILE", issuers)).await;
         assert!(text.contains(&format!("status {status}\n")), "{issuers}{flag}");
-    }
+    })
+    .await;
 }

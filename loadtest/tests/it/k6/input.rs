@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::{echo_server, script};
-use crate::{command, loadtest, run};
+use crate::{command, for_each_at_once, loadtest, run};
 
 async fn assert_ends(code: &str, flags: &str, status: i32, message: &str) {
     let (exit, text) = loadtest(format!("run s.js {flags}").trim(), script(code).path()).await;
@@ -16,7 +16,7 @@ async fn assert_ends(code: &str, flags: &str, status: i32, message: &str) {
 
 #[tokio::test]
 async fn what_is_not_supported_is_named_with_file_and_line() {
-    for (code, status, message) in [
+    let cases = [
         ("// k6/ws\nimport ws from 'k6/ws';", 107, "s.js:3: the module k6/ws is not supported"),
         (
             "import 'https://example.invalid/a.js';",
@@ -47,15 +47,17 @@ async fn what_is_not_supported_is_named_with_file_and_line() {
             "s.js:3: ",
         ),
         ("\nlet x = ;", 107, "at s.js:3:"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(code, status, message)| {
         assert_ends(code, "", status, message).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn a_script_that_exceeds_a_limit_ends_with_a_message() {
     let endless = "--busy-limit 200ms";
-    for (code, flags, status, message) in [
+    let cases = [
         ("for (;;);", endless, 107, "endless loop?"),
         ("export default () => { for (;;) try { for (;;); } catch {} };", endless, 107, "endless loop?"),
         ("export default async () => { for (;;) await 1; };", endless, 107, "endless loop?"),
@@ -77,9 +79,11 @@ async fn a_script_that_exceeds_a_limit_ends_with_a_message() {
         ("", "--vus 1000000 --duration 1s", 104, "1000000 VUs are too many: at most 10000"),
         ("open('/dev/zero');", "", 107, "the limit is 64 MiB"),
         ("import '/dev/zero';", "", 107, "the limit is 4 MiB"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(code, flags, status, message)| {
         assert_ends(code, flags, status, message).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -100,7 +104,7 @@ async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
         "export default () => {{ console.log('started'); http.get('{url}/?ms=600000'); }};
          export const teardown = () => http.get('{url}');"
     ));
-    for signal in ["INT", "TERM"] {
+    for_each_at_once(["INT", "TERM"], async |signal| {
         let mut command = command("run s.js", folder.path());
         let mut process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
@@ -110,7 +114,8 @@ async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
         let output = process.wait_with_output().await.unwrap();
         let summary = String::from_utf8(output.stdout).unwrap();
         assert_eq!((output.status.code(), summary.contains(" 0 out of 1\n")), (Some(105), true), "{summary}");
-    }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ mod together;
 mod values;
 
 use std::io::Write as _;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::extract::Query;
@@ -25,12 +26,38 @@ use tempfile::TempDir;
 const IMPORTS: &str =
     "import http from 'k6/http'; import { sleep } from 'k6'; import exec from 'k6/execution';";
 
+/// A function for scripts that causes a race in a real shop without a lock. The purchase of VU 1 waits at a breakpoint
+/// behind its read of the stock, until VU 2 has bought. `buy` sends a purchase with further headers.
+const OVERTAKE: &str = "
+    function overtake(buy, headers = { 'Content-Type': 'application/json' }) {
+      const url = `${__ENV.BASE_URL}/v1/breakpoints/inventory.first`;
+      const waitAt = (...wait_at) => http.put(url, JSON.stringify({ wait_at }), { headers, responseType: 'text' }).json();
+      if (__VU === 1) {
+        waitAt('read');
+        buy({ Breakpoints: 'inventory.first' });
+      } else if (__VU === 2) {
+        while (!waitAt('read')) sleep(0.02);
+        buy({});
+        waitAt();
+      }
+    }";
+
 /// Returns a folder with `s.js`, which has this code from line 2 on, and a default function.
 fn script(code: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let default = if code.contains("export default") { "" } else { "export default function () {}" };
     std::fs::write(folder.path().join("s.js"), format!("{IMPORTS}\n{code}\n{default}")).unwrap();
     folder
+}
+
+/// Whether the real k6 is installed. If it is not, reports that the test lacks its comparison.
+fn has_k6() -> bool {
+    static IS_INSTALLED: LazyLock<bool> =
+        LazyLock::new(|| std::process::Command::new("k6").arg("version").output().is_ok());
+    if !*IS_INSTALLED {
+        testkit::skip("k6 1.2 on the PATH: https://grafana.com/docs/k6/latest/set-up/install-k6/");
+    }
+    *IS_INSTALLED
 }
 
 /// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a delay in `ms`,

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use futures::StreamExt as _;
 use serde_json::json;
+use tokio::sync::Barrier;
 
 use super::parity::assert_same;
-use crate::{command, loadtest, run};
+use crate::{command, for_each_at_once, loadtest, run};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
 
-/// The time between the read and the write of a shop with a race. It is long, so that a busy machine finds the race, too.
-const RACE: Duration = Duration::from_millis(300);
+/// The buyers of the rush.
+const BUYERS: usize = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Kind {
@@ -49,12 +49,15 @@ struct Shop {
     tickets: Mutex<Vec<String>>,
     requests: Mutex<Vec<(HeaderMap, String)>>,
     lock: tokio::sync::Mutex<()>,
+    pair: Barrier,
+    rush: Barrier,
 }
 
 impl Shop {
     async fn start(kind: Kind, answers: Answers, seats: usize) -> (String, Arc<Self>) {
         let (tickets, requests, lock) = Default::default();
-        let shop = Arc::new(Self { kind, answers, seats, tickets, requests, lock });
+        let (pair, rush) = (Barrier::new(2), Barrier::new(BUYERS));
+        let shop = Arc::new(Self { kind, answers, seats, tickets, requests, lock, pair, rush });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/buy", listener.local_addr().unwrap());
         let routes = axum::Router::new().fallback(answer).with_state(Arc::clone(&shop));
@@ -62,13 +65,26 @@ impl Shop {
         (url, shop)
     }
 
-    async fn buy(&self, key: &str) -> Option<usize> {
+    /// Waits until all requests have arrived that the script sends together with the request of this number. It sends
+    /// some purchases twice, then the rush, and then single purchases.
+    async fn meet(&self, number: usize) {
+        let in_pairs = 2 * if self.seats < 3 { self.seats - 1 } else { (self.seats - 1) / 2 };
+        if number <= in_pairs {
+            self.pair.wait().await;
+        } else if number <= in_pairs + BUYERS {
+            self.rush.wait().await;
+        }
+    }
+
+    async fn buy(&self, key: &str, number: usize) -> Option<usize> {
         let find = || self.tickets.lock().unwrap().iter().position(|it| it == key);
         let has_seat = || self.tickets.lock().unwrap().len() < self.seats;
         let _turn = if self.kind == Kind::Optimistic { Some(self.lock.try_lock().ok()?) } else { None };
         let (found_before, had_seat) = (find(), has_seat());
-        let is_slow = matches!(self.kind, Kind::RaceForSeats | Kind::RaceForKeys);
-        tokio::time::sleep(if is_slow { RACE } else { Duration::from_millis(1) }).await;
+        match self.kind {
+            Kind::RaceForSeats | Kind::RaceForKeys => self.meet(number).await,
+            _ => tokio::time::sleep(Duration::from_millis(1)).await,
+        }
         // The test has one thread, so the rest is atomic.
         let (found, has_seat) = match self.kind {
             Kind::RaceForSeats => (find(), had_seat),
@@ -95,7 +111,7 @@ async fn answer(State(shop): State<Arc<Shop>>, headers: HeaderMap, body: String)
         return (StatusCode::TOO_MANY_REQUESTS, String::new());
     }
     // No two answers are the same.
-    let (status, body) = match (shop.buy(key.to_str().unwrap()).await, shop.answers) {
+    let (status, body) = match (shop.buy(key.to_str().unwrap(), number).await, shop.answers) {
         _ if shop.kind == Kind::LosesAnswers && is_first => (503, json!({})),
         (Some(id), Answers::WithId) => (201, json!({ "order": { "ticketId": id }, "request_id": number })),
         (Some(_), _) => (200, json!({ "result": "booked", "request": number })),
@@ -123,14 +139,15 @@ async fn each_defect_fails_and_each_correct_shop_passes() {
     let check = async |(kind, answers, seats, status)| {
         let (url, shop) = Shop::start(kind, answers, seats).await;
         let text = if answers == Answers::AlwaysOk { "booked" } else { "" };
-        let words = format!("run {SCRIPT} -e URL={url} -e SEATS={seats} -e BUYERS=9 -e SOLD_TEXT={text}");
+        let words =
+            format!("run {SCRIPT} -e URL={url} -e SEATS={seats} -e BUYERS={BUYERS} -e SOLD_TEXT={text}");
         let (exit, _) = loadtest(&words, "/".as_ref()).await;
         assert_eq!(exit, Some(status), "{kind:?} {answers:?} {seats}");
         let tickets = shop.tickets.lock().unwrap();
         let has_second_ticket = (1..tickets.len()).any(|at| tickets[..at].contains(&tickets[at]));
         assert_eq!(status == 0, tickets.len() == seats && !has_second_ticket, "{kind:?}: {tickets:?}");
     };
-    futures::stream::iter(cases).for_each_concurrent(3, check).await;
+    for_each_at_once(cases, check).await;
 }
 
 #[tokio::test]
@@ -143,9 +160,9 @@ async fn a_shop_that_is_down_fails_also_under_k6() {
 
 #[tokio::test]
 async fn variables_set_the_body_and_the_headers_of_each_buyer() {
-    for headers in
-        [r#"{"X-User": "u:{buyer}", "Content-Type": "a/b"}"#, "X-User: u:{buyer}\r\ncontent-type:a/b\n"]
-    {
+    let cases =
+        [r#"{"X-User": "u:{buyer}", "Content-Type": "a/b"}"#, "X-User: u:{buyer}\r\ncontent-type:a/b\n"];
+    for_each_at_once(cases, async |headers| {
         let (url, shop) = Shop::start(Kind::Correct, Answers::WithId, 1).await;
         let mut command =
             command(&format!("run {SCRIPT} -e BUYERS=2 -e BODY={{buyer}}/{{key}}"), "/".as_ref());
@@ -161,7 +178,8 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
                 ["x-user", "idempotency-key", "content-type"].map(|name| headers[name].to_str().unwrap());
             assert_eq!(sent, [&format!("u:{buyer}"), key, "a/b"]);
         }
-    }
+    })
+    .await;
 }
 
 #[tokio::test]

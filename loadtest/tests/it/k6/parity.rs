@@ -3,32 +3,57 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use futures::StreamExt as _;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::{echo_server, script};
+use super::{echo_server, has_k6, script};
+use crate::for_each_at_once;
 
 /// Metrics that depend on the speed or on the HTTP client, or that only k6 has.
 const NOT_COMPARED: [&str; 4] = ["vus", "data_", "http_req_sending", "http_req_tls_handshaking"];
 
-/// Checks the exit status of both programs, and compares their facts that `is_compared` selects.
+/// Checks the exit status of both programs, and compares their facts that `is_compared` selects. They run at the same time.
 pub(super) async fn assert_same(script: &Path, flags: &str, status: i32, is_compared: fn(&str) -> bool) {
-    let ours = facts(Command::new(env!("CARGO_BIN_EXE_loadtest")).arg("run"), script, flags, status).await;
-    if Command::new("k6").arg("version").output().await.is_err() {
-        return testkit::skip("k6 1.2 on the PATH: https://grafana.com/docs/k6/latest/set-up/install-k6/");
-    }
-    let theirs =
-        facts(Command::new("k6").args(["run", "--address=", "--log-format=raw"]), script, flags, status)
-            .await;
-    let [only_ours, only_theirs] = [ours.difference(&theirs), theirs.difference(&ours)].map(|facts| {
+    let (ours, theirs) = tokio::join!(our_facts(script, flags, status), facts_of_k6(script, flags, status));
+    compare(&ours, theirs, &title(script, flags), is_compared);
+}
+
+/// Like [`assert_same`], for a server on which the two programs would disturb each other.
+pub(super) async fn assert_same_in_turn(
+    script: &Path,
+    flags: &str,
+    status: i32,
+    is_compared: fn(&str) -> bool,
+) {
+    let ours = our_facts(script, flags, status).await;
+    compare(&ours, facts_of_k6(script, flags, status).await, &title(script, flags), is_compared);
+}
+
+fn compare(
+    ours: &BTreeSet<String>,
+    theirs: Option<BTreeSet<String>>,
+    title: &str,
+    is_compared: fn(&str) -> bool,
+) {
+    let Some(theirs) = theirs else { return };
+    let [only_ours, only_theirs] = [ours.difference(&theirs), theirs.difference(ours)].map(|facts| {
         facts.filter(|fact| is_compared(fact)).map(|fact| format!("  {fact}\n")).collect::<String>()
     });
-    assert!(
-        only_ours == only_theirs,
-        "{}\nonly we:\n{only_ours}only k6:\n{only_theirs}",
-        title(script, flags)
-    );
+    assert!(only_ours == only_theirs, "{title}\nonly we:\n{only_ours}only k6:\n{only_theirs}");
+}
+
+async fn our_facts(script: &Path, flags: &str, status: i32) -> BTreeSet<String> {
+    facts(Command::new(env!("CARGO_BIN_EXE_loadtest")).arg("run"), script, flags, status).await
+}
+
+async fn facts_of_k6(script: &Path, flags: &str, status: i32) -> Option<BTreeSet<String>> {
+    if !has_k6() {
+        return None;
+    }
+    Some(
+        facts(Command::new("k6").args(["run", "--address=", "--log-format=raw"]), script, flags, status)
+            .await,
+    )
 }
 
 /// Returns the lines that the script has marked with `>>`, and the exported summary without its times.
@@ -77,7 +102,7 @@ async fn same_code(cases: impl IntoIterator<Item = (String, &str, i32)>) {
     let check = async |(code, flags, status): (String, &str, i32)| {
         assert_same(&script(&code).path().join("s.js"), flags, status, |_| true).await;
     };
-    futures::stream::iter(cases).for_each_concurrent(3, check).await;
+    for_each_at_once(cases, check).await;
 }
 
 #[tokio::test]
@@ -110,20 +135,37 @@ async fn modules_return_the_same_and_a_later_scenario_reuses_the_vu() {
     same_file("modules.js", 0).await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn executors_start_drop_and_interrupt_the_same_iterations_against_a_slow_server() {
     same_file("executors.js", 0).await;
+}
+
+/// Each case has options, flags and an exit status. Each iteration takes this many seconds.
+async fn same_options(seconds: f64, cases: &[(&str, &str, i32)]) {
+    let code =
+        |options| format!("export const options = {{ {options} }}; export default () => sleep({seconds});");
+    same_code(cases.iter().map(|&(options, flags, status)| (code(options), flags, status))).await;
+}
+
+/// An iteration is longer than the test, so each VU runs exactly one.
+#[thorough::only]
+#[tokio::test]
+async fn options_and_flags_with_a_duration_mean_the_same() {
+    let cases = [
+        ("vus: 2, duration: '3s'", "", 0),
+        ("vus: 2, stages: [{ duration: '3s', target: 2 }]", "", 0),
+        ("scenarios: { a: { executor: 'per-vu-iterations' } }", "--vus 3 --duration 3s", 0),
+        ("iterations: 9", "--stage 0s:2 --stage 3s:2", 0),
+    ];
+    same_options(3.5, &cases).await;
 }
 
 #[tokio::test]
 async fn options_and_flags_mean_the_same() {
     let cases = [
         ("vus: 3", "", 0),
-        ("vus: 2, duration: '1s'", "", 0),
-        ("vus: 2, stages: [{ duration: '1s', target: 2 }]", "", 0),
         ("vus: 2, duration: '1m'", "--iterations 2", 0),
-        ("scenarios: { a: { executor: 'per-vu-iterations' } }", "--vus 3 --duration 1s", 0),
-        ("iterations: 9", "--stage 0s:2 --stage 1s:2", 0),
         ("", "-e K6_VUS=2 -e K6_ITERATIONS=2", 0),
         ("vus: 3, iterations: 2", "", 104),
         ("duration: 'soon'", "", 104),
@@ -134,8 +176,7 @@ async fn options_and_flags_mean_the_same() {
         ("thresholds: { iterations: ['p(95)<1'] }", "", 104),
         ("", "--duration 1", 255),
     ];
-    let code = |options| format!("export const options = {{ {options} }}; export default () => sleep(1.5);");
-    same_code(cases.map(|(options, flags, status)| (code(options), flags, status))).await;
+    same_options(0.0, &cases).await;
 }
 
 #[tokio::test]
@@ -145,7 +186,7 @@ async fn a_test_ends_early_with_the_same_status() {
         ("export function setup() { throw 1; }", 107),
         ("export const setup = () => 'throw';", 107),
         ("export const options = { setupTimeout: '200ms' }; export function setup() { for (;;); }", 100),
-        ("export const options = { teardownTimeout: '1s' }; export const setup = () => 600;", 101),
+        ("export const options = { teardownTimeout: '2s' }; export const setup = () => 600;", 101),
         ("export function setup() { exec.test.abort(); }", 108),
         ("export default () => { try { exec.test.abort('no'); } catch { console.log('>> caught'); } };", 108),
         ("export default () => exec.test.fail('no');", 110),

@@ -1,6 +1,7 @@
 //! The configuration file and the `K6_…` variables.
 
 use super::beside::{folder, ours, same};
+use crate::for_each_at_once;
 
 /// Exports the options of the variable `OWN`, and logs the ones in effect.
 const SCRIPT: &str = "import exec from 'k6/execution';
@@ -20,7 +21,7 @@ const CONFIG: &str = r#"{
 async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_both() {
     let files = folder(&[("s.js", SCRIPT), ("c.json", CONFIG)]);
     let of_file = "2 iterations, tags [from,file], agent file";
-    for (line, status, in_effect) in [
+    let cases = [
         ("K6_CONFIG=c.json s.js", 99, of_file),
         ("K6_CONFIG=missing.json s.js -c c.json", 99, of_file),
         ("s.js -e K6_CONFIG=c.json", 0, "1 iterations, tags [], agent -"),
@@ -53,9 +54,11 @@ async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_b
             0,
             "1 iterations, tags [a,1], agent -",
         ),
-    ] {
+    ];
+    for_each_at_once(cases, async |(line, status, in_effect)| {
         assert_eq!(same(files.path(), line, status).await, in_effect, "{line}");
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -63,13 +66,16 @@ async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_b
 async fn the_default_configuration_applies_unless_another_is_named() {
     // What `k6 cloud login` writes, shortened.
     let login = r#"{ "vus": null, "dns": { "ttl": null }, "out": [], "collectors": { "cloud": { "token": "hunter2" } } }"#;
-    for place in [".config/k6/config.json", ".config/loadimpact/k6/config.json"] {
+    let cases = [".config/k6/config.json", ".config/loadimpact/k6/config.json"];
+    for_each_at_once(cases, async |place| {
         let files = folder(&[("s.js", SCRIPT), (place, CONFIG), ("login.json", login)]);
-        same(files.path(), "s.js", 99).await;
-        same(files.path(), "s.js -c login.json", 0).await;
-        assert!(ours(files.path(), "s.js").await.1.contains(&format!("{place}, the default configuration")));
-        assert!(!ours(files.path(), "s.js -c login.json").await.1.contains("WARN"));
-    }
+        let (path, named) = (files.path(), "s.js -c login.json");
+        let (_, _, (_, with_default), (_, with_named)) =
+            tokio::join!(same(path, "s.js", 99), same(path, named, 0), ours(path, "s.js"), ours(path, named));
+        assert!(with_default.contains(&format!("{place}, the default configuration")));
+        assert!(!with_named.contains("WARN"));
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -81,7 +87,7 @@ async fn a_wrong_setting_ends_the_test_and_is_named() {
         ("list.json", "[]"),
         ("value.json", "{\n\"duration\": \"soon\" }"),
     ]);
-    for (line, message) in [
+    let cases = [
         ("K6_CONFIG=missing.json s.js", "cannot read missing.json"),
         ("K6_CONFIG= s.js", "K6_CONFIG is empty"),
         ("s.js -c empty.json", "empty.json:1: "),
@@ -92,10 +98,12 @@ async fn a_wrong_setting_ends_the_test_and_is_named() {
         ("K6_TAGS=a:b:c s.js", "K6_TAGS: write tags as name:value"),
         ("K6_VUS=many s.js", "K6_VUS: expected a whole number"),
         ("K6_THROW=yes s.js", "K6_THROW: expected true or false"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(line, message)| {
         same(files.path(), line, 104).await;
         assert!(ours(files.path(), line).await.1.contains(message), "{line}");
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -103,13 +111,14 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
     let files = folder(&[("s.js", "export default function () {}")]);
     let refused = "BLACKLIST_IPS BLOCK_HOSTNAMES CONSOLE_OUTPUT DNS HOSTS HTTP_DEBUG LINGER LOCAL_IPS OUT PAUSED \
         THRESHOLDS TLSAUTH TLS_CIPHER_SUITES";
-    for name in refused.split(' ') {
+    for_each_at_once(refused.split(' '), async |name| {
         let (status, text) = ours(files.path(), &format!("K6_{name}=hunter2 s.js")).await;
         assert_eq!(
             (status, text.contains(&format!("K6_{name}: this")), text.contains("hunter2")),
             (Some(104), true, false)
         );
-    }
+    })
+    .await;
 
     let without_effect =
         ["K6_CLOUD_TOKEN", "K6_WEB_DASHBOARD", "K6_SUMMARY_MODE", "K6_TLS_VERSION", "K6_VSU"];

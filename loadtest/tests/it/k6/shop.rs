@@ -4,10 +4,10 @@ use std::path::Path;
 
 use loadtest::target::Target;
 
-use super::parity::assert_same;
-use super::script;
+use super::parity::assert_same_in_turn;
+use super::{OVERTAKE, script};
 use crate::toy::{Defect, ToyShop};
-use crate::{command, has_row, loadtest, run};
+use crate::{command, for_each_at_once, has_row, loadtest, run};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
 
@@ -31,34 +31,53 @@ const PLAIN: &str = "
 async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let target =
         Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap();
+    let toy = ToyShop::start(Some(Defect::SellsForever)).await;
+    let (real, overselling) = (target.shop.base(), &*toy.base());
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
-    // How many iterations fit into a ramp depends on the machine.
+    // How many buyers meet in a race, and how many iterations fit into a ramp, depends on the machine.
+    let thresholds: fn(&str) -> bool = |fact| fact.contains("thresholds");
     let verdicts: fn(&str) -> bool =
         |fact| ["thresholds", "sold count", "checks fails"].iter().any(|word| fact.contains(word));
-    for (name, flags, status, is_compared) in [
-        ("last-ticket.js", "-e BUYERS=20", 0, all),
-        (
-            "last-ticket.js",
-            "-e BUYERS=12 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s",
-            99,
-            all,
-        ),
-        ("double-click.js", "-e BUYERS=5", 0, all),
-        ("arrival-rate.js", "-e RATE=1 -e DURATION=1.9s -e SEATS=1", 0, all),
-        ("ramp.js", "--stage 200ms:4 --stage 1s:4 -e SEATS=2 -e P95_MS=60000", 0, verdicts),
-    ] {
-        let flags = format!("{flags} -e BASE_URL={}", target.shop.base());
-        assert_same(&Path::new(SCRIPTS).join(name), &flags, status, is_compared).await;
+    let mut cases = vec![
+        ("last-ticket.js", real, "-e BUYERS=20", 0, all),
+        ("last-ticket.js", overselling, "-e BUYERS=12", 99, all),
+        ("double-click.js", real, "-e BUYERS=5", 0, all),
+    ];
+    // These take their time from the clock.
+    if thorough::enabled!() {
+        let race = "-e BUYERS=12 -e SEATS=1 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s";
+        cases.extend([
+            ("last-ticket.js", real, race, 99, thresholds),
+            ("arrival-rate.js", real, "-e RATE=1 -e DURATION=1.9s -e SEATS=1", 0, all),
+            ("ramp.js", real, "--stage 200ms:4 --stage 1s:4 -e SEATS=2 -e P95_MS=60000", 0, verdicts),
+        ]);
+    }
+    for (name, shop, flags, status, is_compared) in cases {
+        // The id of a script's event is the time, which could be the same in both programs.
+        let flags = format!("{flags} -e BASE_URL={shop}");
+        assert_same_in_turn(&Path::new(SCRIPTS).join(name), &flags, status, is_compared).await;
     }
 }
 
 #[tokio::test]
 async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_the_script() {
-    let folder = script(&format!(
-        "{PLAIN} console.log(__ENV.STRATEGY, __ENV.PRESENTER_TOKEN.length);
-        headers.Authorization = `Bearer ${{__ENV.PRESENTER_TOKEN}}`;"
-    ));
-    let mut command = command("compare --script s.js --strategies none,raft --widen-ms 1000", folder.path());
+    let code = "
+        export const options = { scenarios: { two: { executor: 'per-vu-iterations', vus: 2 } } };
+        console.log(__ENV.STRATEGY, __ENV.PRESENTER_TOKEN.length);
+        const headers = { 'Content-Type': 'application/json', Authorization: `Bearer ${__ENV.PRESENTER_TOKEN}` };
+        const post = (path, body, more) =>
+          http.post(__ENV.BASE_URL + path, JSON.stringify(body), { headers: { ...headers, ...more } });
+        export function setup() {
+          post('/v1/events', { id: 'gala', name: 'Gala', capacity: 1, price: { amount_minor: 1, currency: 'EUR' } });
+        }
+        function buy(more) {
+          const order = { buyer: `buyer-${__VU}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' };
+          const res = post('/v1/purchases', order, { 'Idempotency-Key': order.buyer, ...more });
+          if (res.status === 201 && !(res.json('timings.section_ms') >= 200)) throw new Error('--widen-ms had no effect');
+        }
+        export default () => (__ENV.STRATEGY === 'none' ? overtake(buy, headers) : buy({}));";
+    let folder = script(&format!("{code} {OVERTAKE}"));
+    let mut command = command("compare --script s.js --strategies none,raft --widen-ms 200", folder.path());
     let (status, text) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
     assert_eq!(status, Some(0));
     assert!(has_row(&text, "race reproduced none 1") && has_row(&text, "pass raft 1 1 0 0 passed"));
@@ -68,17 +87,19 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
 
 #[tokio::test]
 async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
-    for (code, defect, variable, status, message) in [
+    let cases = [
         (PLAIN, Some(Defect::SellsForever), "A=1", 1, "\nfail "),
         (PLAIN, None, "THROW=1", 2, "4 iterations did not reach the end"),
         (PLAIN, None, "FIXED=atomic", 3, "lock-strategy: \"atomic\" instead of \"raft\""),
         (PLAIN, Some(Defect::HasNoSuchStrategy), "A=1", 3, "\nskipped "),
         ("", None, "A=1", 2, "the script has sent no purchase"),
         (PLAIN, None, "RULE=count==5", 4, "thresholds missed: iterations 'count==5'"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(code, defect, variable, status, message)| {
         let toy = ToyShop::start(defect).await;
         let words = format!("compare --script s.js --strategies raft -e {variable} --target {}", toy.base());
         let (exit, text) = loadtest(&words, script(code).path()).await;
         assert_eq!((exit, text.contains(message)), (Some(status), true), "{text}");
-    }
+    })
+    .await;
 }

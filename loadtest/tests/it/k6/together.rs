@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::sync::Barrier;
 
 use super::script;
-use crate::loadtest;
+use crate::{for_each_at_once, loadtest};
 
 /// The requests that a server has received.
 type Log = Arc<Mutex<Vec<String>>>;
@@ -42,6 +42,10 @@ struct Run {
 
 /// Runs a script that can call `send(path, together)`. No wait ends by its limit.
 async fn run(scenario: &str, code: &str, group: usize) -> Run {
+    run_to_status(scenario, code, group, 0).await
+}
+
+async fn run_to_status(scenario: &str, code: &str, group: usize, status: i32) -> Run {
     let (url, log) = server(group).await;
     let folder = script(&format!(
         "export const options = {{ scenarios: {{ rush: {{ executor: 'per-vu-iterations', maxDuration: '60s', {scenario} }} }} }};
@@ -49,9 +53,8 @@ async fn run(scenario: &str, code: &str, group: usize) -> Run {
          const send = (path, together = '') => http.request(...request(path, together));
          {code}"
     ));
-    let (status, text) =
-        loadtest("run s.js --summary-export s.json --together-limit 1h", folder.path()).await;
-    assert_eq!(status, Some(0));
+    let (exit, text) = loadtest("run s.js --summary-export s.json --together-limit 1h", folder.path()).await;
+    assert_eq!(exit, Some(status));
     let summary = std::fs::read_to_string(folder.path().join("s.json")).unwrap().parse().unwrap();
     Run { text, summary, requests: log.lock().unwrap().clone() }
 }
@@ -66,6 +69,7 @@ impl Run {
 
 #[tokio::test]
 async fn no_request_leaves_before_the_last_vu_has_come_and_the_server_sees_nothing_else() {
+    // The VUs come one after the other, so a request that did not wait would pass a login.
     let code = "export default () => { sleep(__VU / 20); send('login'); send('meet', 'buy'); };";
     let run = run("vus: 5, iterations: 2", code, 5).await;
     let round = [["POST /login"; 5], ["POST /meet"; 5]].concat();
@@ -76,17 +80,33 @@ async fn no_request_leaves_before_the_last_vu_has_come_and_the_server_sees_nothi
 }
 
 #[tokio::test]
-async fn the_wait_is_part_neither_of_the_time_nor_of_the_timeout_of_a_request() {
+async fn the_wait_is_not_part_of_the_time_of_a_request() {
     let code = "export default () => {
-        sleep(4 * (__VU - 1));
-        const [method, url, body, params] = request('meet', 'buy');
-        console.log('status', http.request(method, url, body, { ...params, timeout: '3s' }).status);
+        sleep((__VU - 1) / 2);
+        const called = Date.now();
+        send('meet', 'buy');
+        console.log('>>', called, Date.now());
       };";
     let run = run("vus: 2", code, 2).await;
-    assert_eq!(run.text.matches("status 200").count(), 2);
+    let times = run.text.lines().filter_map(|line| line.split_once(">> ")?.1.split_once(' '));
+    let (called, answered): (Vec<u64>, Vec<u64>) = times
+        .map(|(called, answered)| (called.parse::<u64>().unwrap(), answered.parse::<u64>().unwrap()))
+        .unzip();
+    let since_last_call_ms = (answered.iter().max().unwrap() - called.iter().max().unwrap() + 1) as f64;
     for metric in ["http_req_duration", "http_req_blocked"] {
-        assert!(run.summary["metrics"][metric]["max"].as_f64().unwrap() < 3000.0, "{metric}");
+        assert!(run.summary["metrics"][metric]["max"].as_f64().unwrap() <= since_last_call_ms, "{metric}");
     }
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn the_wait_is_not_part_of_the_timeout_of_a_request() {
+    let code = "export default () => {
+        sleep(6 * (__VU - 1));
+        const [method, url, body, params] = request('meet', 'buy');
+        console.log('status', http.request(method, url, body, { ...params, timeout: '5s' }).status);
+      };";
+    assert_eq!(run("vus: 2", code, 2).await.text.matches("status 200").count(), 2);
 }
 
 #[tokio::test]
@@ -119,14 +139,11 @@ async fn a_vu_that_fails_ends_or_has_another_value_blocks_no_other() {
 async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
     let code = "export default () => {
         if (__VU === 1) { sleep(0.05); throw 1; }
+        if (__ITER === 2) exec.test.abort();
         send('meet', 'buy');
       };";
-    let run = run(
-        "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '2s', gracefulStop: '1s'",
-        code,
-        1,
-    )
-    .await;
+    let scenario = "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '60s'";
+    let run = run_to_status(scenario, code, 1, 108).await;
     assert!(run.evidence("buy")[0] > 1, "a group has left before the VU has ended");
 }
 
@@ -164,11 +181,13 @@ async fn a_run_without_overlap_says_that_it_proves_nothing() {
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let down = format!("export default () => send('http://{}', 'buy');", closed.local_addr().unwrap());
     let alone = "export default () => send('buy', 'buy'); export const handleSummary = () => ({});";
-    for (scenario, code, evidence) in [("vus: 3", &*down, [1, 0, 0]), ("iterations: 2", alone, [2, 2, 1])] {
+    let cases = [("vus: 3", &*down, [1, 0, 0]), ("iterations: 2", alone, [2, 2, 1])];
+    for_each_at_once(cases, async |(scenario, code, evidence)| {
         let run = run(scenario, code, 1).await;
         assert_eq!(run.evidence("buy"), evidence);
         assert!(run.text.contains("no requests overlapped, so this run proves nothing about a race"));
-    }
+    })
+    .await;
 }
 
 #[tokio::test]

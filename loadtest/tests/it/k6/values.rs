@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::beside::{folder, ours, same};
 use super::echo_server;
+use crate::for_each_at_once;
 
 async fn same_script(line: &str) -> String {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
@@ -24,21 +25,22 @@ async fn a_date_from_setup_is_in_local_time() {
         "s.js",
         "export const setup = () => new Date(0); export default (date) => console.log('>>', date);",
     )]);
-    // Without the files of the time zones, both programs use UTC.
-    let date = same(files.path(), "TZ=America/St_Johns s.js", 0).await;
-    let has_zones = Path::new("/usr/share/zoneinfo/America/St_Johns").exists();
-    assert_eq!(date, if has_zones { "1969-12-31T20:30:00-03:30" } else { "1970-01-01T00:00:00Z" });
+    if !Path::new("/usr/share/zoneinfo/America/St_Johns").exists() {
+        return testkit::skip("the files of the time zones; install the package tzdata");
+    }
+    assert_eq!(same(files.path(), "TZ=America/St_Johns s.js", 0).await, "1969-12-31T20:30:00-03:30");
 }
 
 #[tokio::test]
 async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
-    for (value, found) in [
+    let cases = [
         ("{ seats: [1, NaN] }", "NaN at `seats.1`"),
         ("1 / 0", "Infinity"),
         ("{ toJSON: () => 1 }", "a function at `toJSON`"),
         ("(globalThis.list = []).push(list) && list", "an object that contains itself at `0`"),
         ("new Date(1e15)", "a date outside of"),
-    ] {
+    ];
+    for_each_at_once(cases, async |(value, found)| {
         let code = format!(
             "export const setup = () => ({value});
              export default () => console.log('>> iteration');
@@ -48,19 +50,22 @@ async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
         assert_eq!(same(files.path(), "s.js", 255).await, "");
         let message = format!("s.js:1: the result of setup() must be plain data: found {found}");
         assert!(ours(files.path(), "s.js").await.1.contains(&message), "{value}");
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn options_are_converted_like_the_result_of_setup() {
-    for (options, status) in [
+    let cases = [
         ("{ iterations: 2n, vus: undefined, thresholds: { iterations: new Set(['count<2']) } }", 99),
         ("{ iterations: () => 2 }", 255),
         ("null", 0),
-    ] {
+    ];
+    for_each_at_once(cases, async |(options, status)| {
         let code = format!("export const options = {options}; export default function () {{}}");
         same(folder(&[("s.js", &code)]).path(), "s.js", status).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test]
