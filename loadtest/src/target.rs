@@ -28,7 +28,16 @@ const PORTS: [(&str, usize); 7] = [
 ];
 
 /// Variables of `last-ticket` that would make the shop differ from its description in the report.
-const NOT_INHERITED: [&str; 5] = ["DATABASE_URL", "LOCK_PASS_ON_MS", "NO_FAULTS", "PHONES", "STRATEGY"];
+const NOT_INHERITED: [&str; 8] = [
+    "DATABASE_URL",
+    "LOCK_PASS_ON_MS",
+    "NO_FAULTS",
+    "PHONES",
+    "RECOVERY_STALE_MS",
+    "SESSION_TTL_MS",
+    "SETTLE_AFTER_MS",
+    "STRATEGY",
+];
 
 /// A shop to measure.
 #[derive(Debug)]

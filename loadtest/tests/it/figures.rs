@@ -9,7 +9,8 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     let out = tempfile::tempdir().unwrap();
     let mut command =
         command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
-    let (status, text) = crate::run(command.env("SESSION_TTL_MS", "2000")).await;
+    // The shop of a comparison must not take this from the environment: the paused holder would keep its lock for minutes.
+    let (status, text) = crate::run(command.env("SESSION_TTL_MS", "300000")).await;
     assert_eq!(status, Some(0));
     let report = report(out.path());
     for (at, damage, count) in [(0, "double_charged", 2), (1, "oversold", 1)] {
