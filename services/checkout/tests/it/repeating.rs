@@ -95,6 +95,7 @@ for_each_engine! {
         let replay = shop.buy("k-1", &wish).await;
         assert_eq!((replay.status, replay.replayed()), (201, true), "{}", replay.text);
         assert_eq!(listed["purchases"][0]["id"], replay.id());
+        shop.rest().await;
         assert_eq!((shop.world.sold(), shop.world.captures()), (1, 1));
     }
 
