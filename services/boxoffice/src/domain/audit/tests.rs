@@ -169,6 +169,13 @@ fn a_buyer_of_two_is_rightly_refused_the_last_seat() {
     assert_eq!(report.invariants["I10"].verdict, Verdict::Pass, "{:?}", report.invariants["I10"]);
 }
 
+#[test]
+fn a_buyer_who_was_refused_the_last_free_seat_is_found() {
+    let mut records = honest(2, &[(1, End::Completed)]);
+    add_refused(&mut records);
+    assert_eq!((verdict(&records, "I10"), report(&records).undersold), (Verdict::Fail, 1));
+}
+
 fn add_refused(records: &mut Records) {
     all_mut(records).0.event.available = 0;
     add(records, 1, End::SoldOut);
