@@ -128,7 +128,7 @@ contract! {
     consul_keeps_the_contract_of_a_lock: Consul
 }
 
-/// A test of its own, because Consul needs up to 20 seconds to end a session.
+/// A separate test, because Consul needs up to 20 seconds to end a session.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn consul_frees_the_lock_of_a_crashed_holder() {

@@ -15,6 +15,10 @@ use crate::releases::{Release, data::stored_shop};
 use crate::support::door::{Door, cart, send, try_send};
 use crate::support::{free_ports, program};
 
+/// After a kill, the next start then waits one or two seconds for what was open, and not five.
+const QUICK_RECOVERY: [(&str, &str); 3] =
+    [("SESSION_TTL_MS", "2000"), ("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
+
 /// Sends the purchase, and waits until it is held at the point.
 async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
     let before = door.fired(point).await;
@@ -28,7 +32,7 @@ async fn start<'a>(
     variables: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Program {
     let mut command = program::command(dir, ports);
-    command.envs(program::QUICK_RECOVERY).envs(variables);
+    command.envs(QUICK_RECOVERY).envs(variables);
     program::spawn(command, ports).await
 }
 

@@ -10,10 +10,6 @@ use tokio::process::Command;
 /// How long a start may take. A debug build on a busy machine.
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// Variables for a shop that a test kills. The next start then waits one or two seconds for what was open, and not five.
-pub(crate) const QUICK_RECOVERY: [(&str, &str); 3] =
-    [("SESSION_TTL_MS", "2000"), ("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
-
 /// The command line of a suite in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
