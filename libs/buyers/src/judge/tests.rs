@@ -172,6 +172,22 @@ fn contention_may_cause_503_but_not_500() {
 }
 
 #[test]
+fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
+    let mut evidence = evidence(Strategy::Raft);
+    evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
+    let order = evidence.plan.triple_order(0);
+    evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
+    assert_eq!(round(&evidence).checks["I3"].verdict, Verdict::Unknown, "the storm has no audit");
+
+    let mut storm_audit = audit(&evidence.plan, 1);
+    storm_audit.invariants.insert("I3".into(), fail("charged twice".into()));
+    evidence.storm_audit = Some(storm_audit);
+    let report = round(&evidence);
+    assert_eq!(report.checks["I3"].detail, "retry storm: charged twice");
+    assert_eq!(report.verdict, StrategyVerdict::Fail);
+}
+
+#[test]
 fn the_storm_is_judged_with_the_burst() {
     let mut evidence = evidence(Strategy::Raft);
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
