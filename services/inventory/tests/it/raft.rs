@@ -124,13 +124,15 @@ testkit::for_each_engine! {
         let (first, (others, retry)) = join(sells, others).await;
         assert_eq!((first.status, retry.status), (201, 200));
         assert_eq!(outcomes(&others).get("409 sold-out"), Some(&60));
+        let mut sections = Vec::new();
         for url in &shop.urls {
             let metrics = shop.client.get(format!("{url}/metrics")).send().await.expect("an answer");
             let metrics = metrics.text().await.expect("a text");
             let line = metrics.lines().find(|line| line.contains("critical_sections_total{"));
-            let sections = line.and_then(|line| line.rsplit(' ').next()?.parse::<u32>().ok());
-            assert!(matches!(sections, Some(1..=4)), "{sections:?} of 30 waiters took the lock");
+            // An instance whose waiters have all left has no such line.
+            sections.push(line.and_then(|line| line.rsplit(' ').next()?.parse::<u32>().ok()).unwrap_or(0));
         }
+        assert!(matches!(sections[..], [1..=4, 0..=4]), "{sections:?} of 30 waiters each took the lock");
         shop.close().await;
         cluster.stop_all().await;
     }
