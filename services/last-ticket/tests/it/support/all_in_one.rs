@@ -33,9 +33,10 @@ impl AllInOne {
         Self::start(Some(db), |_| {}).await
     }
 
-    /// A suite whose sessions live for one second, for a test that waits until a lock expires.
+    /// A suite whose sessions live for three seconds, for a test that waits until a lock expires. Shorter ones also expire
+    /// when a busy machine stalls for a second.
     pub(crate) async fn with_short_sessions(db: TestDb) -> Self {
-        Self::start(Some(db), |config| config.session_ttl = Duration::from_secs(1)).await
+        Self::start(Some(db), |config| config.session_ttl = Duration::from_secs(3)).await
     }
 
     /// Returns `None` if there is no PostgreSQL. With `CI` set, the test then fails.
