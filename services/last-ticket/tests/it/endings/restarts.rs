@@ -15,9 +15,9 @@ use crate::releases::{Release, data::stored_shop};
 use crate::support::door::{Door, cart, send, try_send};
 use crate::support::{free_ports, program};
 
-/// After a kill, the next start then waits one or two seconds for what was open, and not five.
-const QUICK_RECOVERY: [(&str, &str); 3] =
-    [("SESSION_TTL_MS", "2000"), ("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
+/// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first start: on a busy
+/// machine, its recovery worker would take a purchase over and finish it without its fault.
+const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
 
 /// Sends the purchase, and waits until it is held at the point.
 async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
@@ -32,7 +32,8 @@ async fn start<'a>(
     variables: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Program {
     let mut command = program::command(dir, ports);
-    command.envs(QUICK_RECOVERY).envs(variables);
+    // The locks of a shop that was killed expire soon.
+    command.env("SESSION_TTL_MS", "2000").envs(variables);
     program::spawn(command, ports).await
 }
 
@@ -50,7 +51,7 @@ async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unles
     }
     shop.kill().await;
 
-    let _shop = start(dir.path(), &ports, []).await;
+    let _shop = start(dir.path(), &ports, QUICK_RECOVERY).await;
     let without_seats = purchases[0].end(door).await;
     assert_eq!([&without_seats["status"], &without_seats["reason"]], ["rejected", "strategy-unavailable"]);
     let answer = send(purchases[0].request(door)).await.problem(422, "purchase-refused");
@@ -76,7 +77,7 @@ async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
 
     // Instead of waiting until the purchase is old.
     clock.set(60);
-    let _shop = start(dir.path(), &ports, variables).await;
+    let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
     assert_eq!(purchase.end(door).await["reason"], "strategy-unavailable");
 }
 
@@ -112,7 +113,7 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
     shop.kill().await;
 
     clock.set(-3600);
-    let _shop = start(dir.path(), &ports, variables).await;
+    let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
     for ended in join_all(purchases.iter().map(|purchase| purchase.end(door))).await {
         assert_eq!(ended["status"], "completed");
     }
