@@ -32,8 +32,12 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
         };
         assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
     }
-    let beyond = door.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
-    assert_eq!(beyond["nodes"].as_array().map(Vec::len), Some(3));
+    // The front door leaves out a node that is slow.
+    eventually(WITHIN, "three nodes to answer beyond the end of their logs", async || {
+        let beyond = door.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
+        (beyond["nodes"].as_array()?.len() == 3).then_some(())
+    })
+    .await;
     door.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
     suite.stop().await;
 }

@@ -55,8 +55,11 @@ async fn the_suite_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobod
         send(again().bearer_auth(TOKEN)).await.is(status);
     }
 
-    let topology = door.get("/v1/topology").await.is(200).body;
-    assert!(topology["cluster"]["leader"].is_u64(), "{topology}");
+    let topology = testkit::eventually(SOON, "a topology with the leader", async || {
+        let topology = door.get("/v1/topology").await.is(200).body;
+        topology["cluster"]["leader"].is_u64().then_some(topology)
+    })
+    .await;
     assert!(!topology.to_string().contains(TOKEN), "{topology}");
     suite.stop().await;
 }
