@@ -54,7 +54,9 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_n
     let open = || {
         Shop::open_with(&db, 2, |config| {
             config.guard.cluster.lock_urls = cluster.urls();
-            config.guard.session_ttl = Duration::from_secs(2);
+            // Only the sessions of the paused instance must expire.
+            let is_paused = config.service.instance == "inventory-1";
+            config.guard.session_ttl = Duration::from_secs(if is_paused { 2 } else { 60 });
             config.guard.rivals = rivals.clone();
         })
     };
