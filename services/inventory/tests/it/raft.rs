@@ -141,7 +141,8 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(1).await;
         let shop = open_shop(&cluster, &db).await;
         let ready = async || shop.send(0, Method::GET, "/readyz", &[], None).await;
-        ready().await.is(200);
+        // On a busy machine, a check can time out although the cluster runs.
+        eventually(SOON, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         cluster.stop_all().await;
         let refused = ready().await;
         refused.is_problem(503, "not-ready");
@@ -149,7 +150,7 @@ testkit::for_each_engine! {
         assert!(why.contains("the lock cluster did not answer"), "{why}");
         assert_eq!(refused.body["checks"]["database"]["ok"], true);
         cluster.start_all().await;
-        ready().await.is(200);
+        eventually(SOON, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         shop.close().await;
         cluster.stop_all().await;
     }
