@@ -8,7 +8,7 @@ use testkit::{Program, TestDb, for_each_engine};
 use crate::shop::{Answer, SOON, order};
 use crate::world::World;
 
-fn start(db: &TestDb, world: &World) -> Program {
+fn start(db: &TestDb, world: &World, recovery_every_ms: &str) -> Program {
     let args = [
         ("--listen", "127.0.0.1:0"),
         ("--database-url", db.url()),
@@ -16,7 +16,7 @@ fn start(db: &TestDb, world: &World) -> Program {
         ("--billing-urls", &world.url),
         ("--strategy", "atomic"),
         ("--recovery-stale-ms", "500"),
-        ("--recovery-every-ms", "50"),
+        ("--recovery-every-ms", recovery_every_ms),
     ];
     let args = args.into_iter().flat_map(|(flag, value)| [flag, value]);
     Program::start("checkout", "last-ticket", ["checkout", "--enable-faults"].into_iter().chain(args))
@@ -32,7 +32,8 @@ for_each_engine! {
         let world = World::with_stock(10).await;
         let points = ["critical-section", "after-hold", "after-authorize", "after-confirm", "after-capture"];
         for (n, point) in points.into_iter().enumerate() {
-            let mut program = start(&db, &world);
+            // Its own worker must not take over a slow purchase, which would then miss its fault point.
+            let mut program = start(&db, &world, "60000");
             let url = program.ready(SOON).await;
             let wish = order(point, 1);
             let fault = format!("checkout.{point}=exit");
@@ -40,7 +41,7 @@ for_each_engine! {
             assert!(lost.is_err(), "{point}: {lost:?}");
             assert!(!program.wait(SOON).await.success());
 
-            let mut program = start(&db, &world);
+            let mut program = start(&db, &world, "50");
             let url = program.ready(SOON).await;
             if point == "critical-section" {
                 // Nothing was written: there is nothing to finish, and the key is free.

@@ -83,8 +83,12 @@ for_each_engine! {
             abandoned.push(abandon(&store, &db, &world, &format!("k-{n}"), n % 4).await);
         }
         let calls = world.seen().len();
-        let mut one = worker(&db, &world).await;
-        let mut two = worker(&db, &world).await;
+        // Nothing renews the claims here. If one ran out, the other worker would be right to repeat its steps.
+        let mut patient = config(&db, &world);
+        patient.recovery_stale = SOON;
+        let shutdown = CancellationToken::new();
+        let mut one = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), SOON, 64);
+        let mut two = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), SOON, 64);
         let finished = testkit::eventually(SOON, "something to recover", async || {
             let (one, two) = tokio::join!(one.run_once(), two.run_once());
             let finished = one.unwrap() + two.unwrap();
