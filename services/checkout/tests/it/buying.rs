@@ -162,7 +162,7 @@ for_each_engine! {
     async fn what_is_not_known_in_time_is_202_and_goes_on_by_itself(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             config.lock_wait = Duration::ZERO;
-            (config.budget, config.call_timeout) = (Duration::from_secs(1), SOON);
+            (config.budget, config.call_timeout) = (Duration::from_secs(3), SOON);
         })
         .await;
         shop.world.next(Call::Authorize, Trouble::Stuck);

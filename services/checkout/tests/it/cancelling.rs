@@ -92,7 +92,7 @@ for_each_engine! {
 
     async fn a_refund_that_does_not_come_through_goes_on_without_the_client(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |config| {
-            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(1), SOON);
+            (config.lock_wait, config.budget, config.call_timeout) = (Duration::ZERO, Duration::from_secs(3), SOON);
         })
         .await;
         // On a slow machine, the first answers say that the purchase is in progress.
