@@ -1,6 +1,6 @@
 //! Purchases whose driver is gone are finished by the worker, wherever their driver stood.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checkout::assemble;
 use checkout::domain::Checkout;
@@ -112,13 +112,19 @@ for_each_engine! {
             world.next(Call::Authorize, Trouble::Busy);
         }
         let mut worker = worker(&db, &world).await;
+        let began = Instant::now();
         testkit::eventually(SOON, "something to recover", async || {
             (worker.run_once().await.unwrap() > 0).then_some(())
         })
         .await;
-        // A slow machine may see the end of the first pause, and try each of them twice.
-        let tries = world.calls(Call::Authorize);
-        assert!(tries <= 20, "{tries} tries for 10 purchases");
+        // A slow machine may see the end of a pause. The pauses last 400, 800 and 1600 ms.
+        let (tries, took) = (world.calls(Call::Authorize), began.elapsed());
+        let rounds = match took.as_millis() {
+            0..1200 => 2,
+            1200..2800 => 3,
+            _ => 4,
+        };
+        assert!(tries <= 10 * rounds, "{tries} tries for 10 purchases in {took:?}");
 
         testkit::eventually(SOON, "the end of all", async || {
             worker.run_once().await.unwrap();
