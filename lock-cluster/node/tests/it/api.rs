@@ -97,7 +97,9 @@ impl Api {
     pub(crate) async fn open_session(&self, ttl: Duration) -> Session {
         let id = Uuid::new_v4();
         let body = json!({ "ttl_ms": ttl.as_millis() as u64, "label": "a test" });
-        self.lead(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await.expect(201);
+        let reply = self.lead(Method::PUT, &format!("/v1/sessions/{id}"), Some(&body)).await;
+        // After an unknown outcome, `lead` asks again, and the session may be open already.
+        assert!(matches!(reply.status.as_u16(), 200 | 201), "{reply:?}");
         Session { api: self.clone(), id }
     }
 
