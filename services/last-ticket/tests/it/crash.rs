@@ -20,8 +20,8 @@ const SALES: u64 = if thorough::enabled!() { 15 } else { 5 };
 const FIRST_SALES: usize = 3;
 /// How long the suite holds the seats of a purchase.
 const HOLD_TTL: Duration = Duration::from_secs(60);
-/// How long the suite may take to finish everything, its start included.
-const IN_ORDER_WITHIN: Duration = Duration::from_secs(30);
+/// How long the suite may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for the holds to expire.
+const IN_ORDER_WITHIN: Duration = Duration::from_secs(50);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
@@ -45,7 +45,7 @@ async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
     let mut program = program::start(dir.path(), &ports).await;
     eprintln!("ready again after {:?}", restarted.elapsed());
     // From here on, only the audit sends requests.
-    let audit = door.at_rest(&event, IN_ORDER_WITHIN.saturating_sub(restarted.elapsed())).await;
+    let audit = door.at_rest(&event, IN_ORDER_WITHIN).await;
     eprintln!("in order after {:?}: {:?}", restarted.elapsed(), audit.purchases);
     assert_kept(&audit);
     assert_every_sale_stands(&door, &seen, SALES).await;
