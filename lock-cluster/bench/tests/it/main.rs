@@ -83,7 +83,8 @@ async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
     eventually(WITHIN, "three lock nodes", async || (servers(dir.path()) >= 3).then_some(())).await;
     let status = bench.interrupt(WITHIN).await;
     assert!(!status.success(), "{status}");
-    assert_eq!(servers(dir.path()), 0, "no server continues");
+    // A process that was killed is still listed for a moment.
+    eventually(WITHIN, "the end of all servers", async || (servers(dir.path()) == 0).then_some(())).await;
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 
