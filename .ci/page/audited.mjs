@@ -1,31 +1,28 @@
-// Compares what the page says with the audit.
+// Compares what "Seats" says with the audit.
 
 import assert from "node:assert/strict";
 import { shows } from "./browser.mjs";
 import { eventually } from "./shop.mjs";
 
-/** Checks the half of the stage that shows the newest round of a strategy. Returns the audit. */
+/** Checks the half that shows the newest round of a strategy. Returns the audit. */
 export async function checkLane(shop, page, strategy) {
   const round = (await shop.rounds()).find(({ request }) => request.strategy === strategy);
   const audit = await shop.audit(round.event_id);
   const [lane, isKept] = [`.lane[aria-label=${strategy}]`, audit.verdict === "pass"];
-  await shows(page, `${lane} .status`, isKept ? /^Every ticket has its own seat/ : audit.oversold ? /^More tickets than seats/ : /same seat|broken promise/);
+  await shows(page, `${lane} [data-look=${isKept ? "good" : "bad"}] [data-event="${round.event_id}"][data-audit=sold]`, audit.sold);
+  const broken = audit.oversold ? /^More tickets than seats|^Seats stay empty/ : /same seat|^Seats stay empty|broken promise/;
+  await shows(page, `${lane} .status`, isKept ? /^Every ticket has its own seat/ : broken);
   await eventually(async () => {
-    const wrong = audit.oversold || (await page.locator(`${lane} .twice`).count());
-    assert.deepEqual((await page.locator(`${lane} dd`).allTextContents()).map(Number), [audit.capacity, audit.sold, wrong]);
-    assert.equal(await page.locator(lane).getAttribute("data-look"), isKept ? "good" : "bad");
+    const count = (selector) => page.locator(`${lane} ${selector}`).count();
+    assert.deepEqual([await count(".seat"), await count(":is(.taken, .pile > g)")], [audit.capacity, audit.sold]);
+    const finding = await page.textContent(`${lane} .finding`);
+    assert.equal(parseInt(finding) || 0, audit.oversold || (await count(".shared")), finding);
   });
   return audit;
 }
 
-/** Checks the result of the scene: whether its challenge has succeeded, and the card statements. */
-export async function checkScene(shop, page, hasSucceeded) {
-  await shows(page, "#result", /^(Yes|No):/);
-  assert.match(await page.textContent("#result"), hasSucceeded ? /^Yes/ : /^No: .* once/);
-  const { event_id: eventId, setup } = await shop.scene();
-  const audit = await shop.audit(eventId);
-  const wrong = Number(hasSucceeded);
-  assert.deepEqual([audit.oversold, audit.double_charged], setup.challenge === "sell-twice" ? [wrong, 0] : [0, wrong]);
-  assert.equal(audit.verdict, hasSucceeded ? "fail" : "pass");
-  await shows(page, "#steps .charge", Array(1 + wrong).fill("€49.00"));
+/** Checks that "Seats" has no result. */
+export async function checkEmpty(page) {
+  await shows(page, ".lane :is(.finding, .count, .taken, .shared)", ["Not run yet", "?", "Not run yet", "?"]);
+  assert.equal(await page.locator("#score-rows tr").count(), 0);
 }

@@ -1,9 +1,9 @@
-// The Spanish page has no English text. The demo's test checks each of its views, too.
+// The Spanish page has no English text. The test of each view checks that, too.
 
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import test from "node:test";
-import { PHONE, press, shows, withShop } from "./browser.mjs";
+import { press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { eventually } from "./shop.mjs";
 
@@ -11,24 +11,27 @@ const SOURCE = new URL("../../services/boxoffice/src/", import.meta.url);
 const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
 const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 /** The same in both languages. */
-const SAME = ["Last Ticket", "API", "ES", "No", "Idempotency-Key", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "English", "Español"];
+const SAME = ["Last Ticket", "API", "ES", "No", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "English", "Español"];
 
 test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
-  const page = await visit(`/?lang=es#token=${shop.token}`);
-  const untranslated = (texts) => page.evaluate(async (all) => {
-    const tables = { ...(await import("/assets/spanish.js")).STAGE, ...(await import("/assets/spanish-workbench.js")).WORKBENCH };
+  const page = await visit(`/explore?lang=es#token=${shop.token}`);
+  const files = found(read("page/words.js"), /from "\.\/(.*spanish.*)"/g);
+  const untranslated = (texts) => page.evaluate(async ([files, all]) => {
+    const modules = await Promise.all(files.map((file) => import(`/assets/${file}`)));
+    const tables = Object.assign({}, ...modules.flatMap(Object.values));
     const places = (text) => String(text.match(/\{\d\}/g)?.sort());
     return all.filter((text) => !tables[text] || places(tables[text]) !== places(text));
-  }, [...new Set(texts)].filter((text) => !SAME.includes(text)));
+  }, [files, [...new Set(texts)].filter((text) => !SAME.includes(text))]);
 
   await t.test("every text of the HTML and of the code has a translation", async () => {
     const texts = [];
-    for (const name of readdirSync(new URL("page", SOURCE))) {
+    // The talk has its own file for each language.
+    for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk).*\.(html|js)$/.test(name))) {
       const text = read(`page/${name}`);
       if (name.endsWith(".html")) {
         const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");
         texts.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
-      } else if (name.endsWith(".js") && !/^(spanish|docs)/.test(name)) {
+      } else if (!/spanish|^docs/.test(name)) {
         const code = text.replace(/^\s*(\/\/|\/?\*).*/gm, "");
         const literals = found(code, /("(?:[^"\\\n]|\\.)*")/g).map((literal) => JSON.parse(literal));
         texts.push(...found(code, /\bt\(("(?:[^"\\]|\\.)*")/g).map((literal) => JSON.parse(literal)));
@@ -54,7 +57,7 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
     const offers = (expected) => eventually(async () => assert.deepEqual(await visitor.locator("select.strategies").evaluateAll((menus) =>
       menus.map((menu) => [...menu.options].filter(({ hidden }) => !hidden).map(({ text }) => text))), expected));
     const [none, raft, risky, sound] = ["none: sin protección", "raft: el clúster de bloqueo", ...added.map(({ label }) => label)];
-    await visitor.goto("/");
+    await visitor.goto("/explore");
     await offers([[none, risky], [raft, sound]]);
     await visitor.goto("/workbench");
     await offers([[none, raft, risky, sound]]);
@@ -87,7 +90,7 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
     await press(page, "Comprar");
     assert.match(await page.getByLabel("Boletos").evaluate((field) => field.validationMessage), /número entero de 1 a 10/);
     await page.getByLabel("Boletos").fill("1");
-    for (const [name, words] of [["Comprar", /^201/], ["Enviar otra vez con la misma clave", /^[^|]*repetida/], ["Comprar", /^409.*No quedan/]]) {
+    for (const [name, words] of [["Comprar", /^201/], ["Enviar otra vez con la misma clave de compra", /^[^|]*repetida/], ["Comprar", /^409.*No quedan/]]) {
       await press(page, name);
       await shows(page, "#answers li", words);
     }
@@ -99,8 +102,8 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
     await shows(page, "#audit-table [lang=en]", /\w/);
   });
 
-  await t.test("the question for the token, a round that fails, and a phone", async () => {
-    const visitor = await visit("/?lang=es");
+  await t.test("the question for the token, and a round that fails", async () => {
+    const visitor = await visit("/explore?lang=es");
     const asked = new Promise((resolve) => visitor.once("dialog", (dialog) => dialog.dismiss().then(() => resolve(dialog.message()))));
     await press(visitor, "¡A comprar!");
     assert.match(await asked, /^Esto necesita el token.*Token del presentador:$/s);
@@ -108,13 +111,5 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
     await shop.call("POST", "/v1/rounds", { strategy: "etcd", capacity: 1, buyers: 1 });
     await shows(visitor, ".lane[aria-label=etcd] .status", "Esta estrategia no está disponible.");
     await checkSpanish(visitor);
-    await visitor.close();
-
-    await shop.createEvent("room-raft-1", 1);
-    const phone = await visit("/buy?lang=es", { viewport: PHONE });
-    await phone.getByLabel("Tu nombre").fill(" ");
-    await press(phone, "Comprar un boleto");
-    await shows(phone, "#answer", "La petición tiene un valor no válido. Campos: /buyer.");
-    await checkSpanish(phone);
   });
 }));

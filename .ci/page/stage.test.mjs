@@ -1,12 +1,13 @@
-// What a presenter may do beside the demo: the page stays true, and leaves nothing behind.
+// What a presenter may do in "Explore": the page stays true, and leaves nothing behind.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import test from "node:test";
-import { checkLane } from "./audited.mjs";
-import { PHONE, button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { checkEmpty, checkLane } from "./audited.mjs";
+import { button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
+
+const isLive = (page) => page.locator("#chips:has(#chip-stream.good) #chip-leader.good").waitFor({ state: "attached" });
 
 test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
   const page = await present();
@@ -42,63 +43,49 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
 
   await t.test("another strategy does not label the old result, and a shell's round appears", async () => {
     await page.locator(".lane select").last().selectOption("optimistic");
-    await shows(page, ".lane[aria-label=optimistic] :is(dd, li)", ["–", "–", "–"]);
+    await shows(page, ".lane[aria-label=optimistic] :is(.finding, .count, .taken)", ["Not run yet", "?"]);
     await shop.call("POST", "/v1/rounds", { strategy: "atomic", capacity: 5, buyers: 8, retry_storm: false });
     await shows(page, ".lane[aria-label=atomic] .status", /own seat/);
     await checkLane(shop, page, "atomic");
   });
 
-  await t.test("a leader without followers has no majority", async () => {
+  await t.test("a leader without followers has no majority, and the result of a round is unknown", async () => {
     await openTab(page, "Lock cluster");
     const followers = await page.locator("#nodes li:not(.leader) button").evaluateAll((all) => all.map(({ value }) => `#nodes [value="${value}"]`));
     for (const follower of followers) await page.click(follower);
     await shows(page, "#chip-leader.bad", "no majority: 1 of 3");
     await checkLayout(page, "cluster");
-    await openTab(page, "Log");
-    await shows(page, "#majority", "no majority: 1 of 3");
-    await press(page, "One buyer");
-    await shows(page, "#log-story", /Ana had no ticket/);
-    await checkLayout(page, "no-majority");
+    await openTab(page, "Scores");
+    await page.locator(".lane select").last().selectOption("raft");
+    await sendBuyers(page.locator(".lane").last(), "Only this one");
+    await shows(page, ".lane[aria-label=raft] [data-look=unsure] .finding", "The result is unknown");
+    await shows(page, "#score-rows tr:first-child td", [10, 10, 0, 0, "unknown"]);
+    await checkLayout(page, "unknown");
+    await openTab(page, "Money");
+    const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
+    await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
+    await shows(page, ".side [data-look=unsure] :is(.finding, .count)", ["The result is unknown", "?"]);
     await press(page, "Clear");
-    await shows(page, "#majority", "majority: 3 of 3");
+    await page.locator("footer").waitFor({ state: "hidden" });
   });
 
   await t.test("a cleared stage stays empty after a reload", async () => {
-    await page.goto("/");
-    await shows(page, "#chip-leader", /leads/);
-    await shows(page, ".lane dd, #score-rows tr", Array(6).fill("–"));
+    await page.goto("/explore");
+    await isLive(page);
+    await checkEmpty(page);
   });
 
   await t.test("buttons work with seven tabs", async () => {
     const tabs = [];
-    for (const path of ["/", "/", "/#money", "/#log", "/#steps", "/workbench"]) {
+    for (const path of ["/explore", "/explore", "/explore#money", "/explore#log", "/explore#steps", "/workbench"]) {
       tabs.push(await page.context().newPage());
       await tabs.at(-1).goto(path);
-      await shows(tabs.at(-1), "#chip-stream", "live");
+      await isLive(tabs.at(-1));
     }
     await page.getByLabel("Buyers").fill("3");
     await sendBuyers(page);
     for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
     for (const tab of tabs) await tab.close();
-  });
-
-  await t.test("lab 4 opens the log, and then its result", async () => {
-    const ended = once(shop.spawn("lab", "4", "--lang", "es", "--no-pause", "--target", shop.url), "exit");
-    await page.waitForURL(/#log$/);
-    assert.deepEqual(await ended, [0, null]);
-    await shows(page, "#lab p", /La respuesta correcta es la 2/);
-    await checkLayout(page, "lab-4");
-  });
-
-  await t.test("a lab in a terminal appears, and does not take over another address", async () => {
-    await shop.call("PUT", "/v1/lab", { title: "<b>Lab</b>", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] });
-    await shows(page, "#lab :is(h2, li)", ["<b>Lab</b>", "1. Ana", "2. Ben"]);
-    assert.deepEqual(await once(shop.spawn("lab", "6", "--no-pause", "--target", shop.url), "exit"), [0, null]);
-    await shows(page, "#lab td", /2 × 49.00 EUR/);
-    await checkLayout(page, "lab");
-    await openTab(page, "Money");
-    await page.reload();
-    await shows(page, "#views :is([aria-current=true], [href='#lab'])", ["Money", "Lab"]);
   });
 
   await t.test("the code, the colours and the language have switches", async () => {
@@ -118,35 +105,18 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
     await shows(page, "#tabs [aria-current=true]", "Lock cluster");
   });
 
-  await t.test("a phone follows the stock and its purchase, also after a reload", async () => {
-    await shop.createEvent("room-raft-1", 1);
-    const phone = await visit("/buy", { viewport: PHONE });
-    await phone.getByLabel("Your name").fill("Ana");
-    // The seat stays reserved until the bank can decline the card.
-    await shop.call("PUT", "/v1/faults/gateway.before-charge", { effect: "error=503" });
-    const declined = assert.rejects(shop.buy("room-raft-1", "card_declined"), /payment-declined/);
-    await shows(phone, "#answer", /All seats are reserved/);
-    await shop.call("DELETE", "/v1/faults/gateway.before-charge");
-    await declined;
-    await press(phone, "Buy a ticket");
-    for (let reload = 0; reload < 2; reload++) {
-      await phone.reload();
-      await shows(phone, "#sale, #answer", ["Seats: 1. Sold: 1.", "You have seat 1."]);
-    }
-    const { id } = await phone.evaluate(() => JSON.parse(localStorage.getItem("order room-raft-1")));
-    await shop.call("POST", `/v1/purchases/${id}/cancel`);
-    await shows(phone, "#answer", "Your purchase was cancelled.");
-    await phone.evaluate(() => localStorage.clear());
-    await phone.reload();
-    await shows(phone, "#answer, #buy", "Sold out. You have paid nothing.");
-    await phone.close();
-  });
-
-  await t.test("the page says when the shop has stopped, and continues when it is back", async () => {
+  await t.test("the page says when the shop has stopped, except beside a lab's result, and continues when it is back", async () => {
+    await shop.call("PUT", "/v1/lab", { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"], result: [["buyer"], ["Ana"]], why: "She was first." });
+    await shows(page, "#lab td", "Ana");
     await shop.stop();
+    await page.locator("#chip-stream.bad").waitFor({ state: "attached" });
+    await shows(page, "#lab td", "Ana");
+    assert(await page.locator("footer").isHidden());
+    await openTab(page, "Seats");
+    await openTab(page, "Lock cluster");
     await shows(page, "#chips li", "reconnecting…");
     await shop.run();
-    await shows(page, "#chips li", /live.*leads/);
+    await isLive(page);
   });
 
   await t.test("a closed page leaves no request waiting and no fault set", async () => {
@@ -162,14 +132,14 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
       await shows(page, ".actor .done b", done);
     }
     await press(page, "Step Ben");
-    await shows(page, ".running span", "waits for the lock…");
+    await shows(page, ".doing.running", "waits for the lock…");
     await page.reload();
-    await shows(page, ".running span", "waits for the lock…");
+    await shows(page, ".doing.running", "waits for the lock…");
     const { event_id: eventId } = await shop.scene();
     assert.equal((await shop.armed()).length, 6);
 
     // The page of another device does not keep them, and a fault that was set from a shell stays.
-    const visitor = await visit("/#steps");
+    const visitor = await visit("/explore#steps");
     await page.close();
     await isArmed(["billing.after-capture"]);
     await shows(visitor, "#result", /No scene is running/);

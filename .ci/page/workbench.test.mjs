@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import { press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 
 /** What is typed, the currency, and the amount in minor units or a part of the refusal. */
 const IN_BOTH = [["49.90", "EUR", 4990], [" 49,9 ", "EUR", 4990], ["1,200.50", "USD", 120050], ["1.200,50", "EUR", 120050], ["1 200", "JPY", 1200], ["50", "COP", 5000], ["0,500", "KWD", 500]];
@@ -25,7 +25,9 @@ test("the workbench", (t) => withShop(async ({ shop, present }) => {
   await t.test("a score leads to its audit, and the stock follows a purchase", async () => {
     await page.getByLabel("Buyers").fill("2");
     await sendBuyers(page);
+    await openTab(page, "Scores");
     await page.locator("#score-rows a").first().click();
+    assert.equal(await page.getByRole("link", { name: "Explore" }).getAttribute("href"), "/explore");
     await shows(page, "#stock-sold, #audit-verdict", [2, "pass"]);
     await shows(page, "#nodes strong", ["Node 1", "Node 2", "Node 3"]);
     await press(page, "Send 3 at once");

@@ -9,7 +9,7 @@ const PROMISES = {
   I1: "The seats add up",
   I2: "No seat is sold twice",
   I3: "Each purchase is charged once",
-  I4: "One purchase per key",
+  I4: "One purchase per purchase key",
   I5: "No refund is too high",
   I6: "Nothing stays unfinished",
   I7: "Each hold ends once",

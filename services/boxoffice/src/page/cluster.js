@@ -29,7 +29,7 @@ export function share(silentNodes, draw) {
 }
 
 /** Returns the CSS class of a node, and its role in words. */
-export function roleOf(status, { cluster, majority }) {
+function roleOf(status, { cluster, majority }) {
   if (!status) return ["down", t("no answer")];
   if (status.role !== "leader") return [majority.out.includes(status.id) ? "down" : "", t(status.role)];
   if (status.id !== cluster.leader) return ["down", t("old leader")];
@@ -95,7 +95,9 @@ function showLocks(locks) {
     const queue = make("div", { class: "queue" }, make("span", { class: holder ? "person holder" : "person" }, first));
     queue.append(...waiters.map((waiter) => make("span", { class: "person" }, waiter.label)));
     if (waiting > waiters.length) queue.append(make("span", { class: "more" }, t("and {0} more", waiting - waiters.length)));
-    return make("li", {}, make("span", { class: "name" }, name), make("span", { class: "aside" }, ` ${t("{0} waiting", waiting)}`), queue);
+    // Only the workbench shows the id in a name such as `payment/1f0c…`.
+    const shown = document.body.matches(".stage") ? name.replace(/\/.+/, "/…") : name;
+    return make("li", {}, make("span", { class: "name" }, shown), make("span", { class: "aside" }, ` ${t("{0} waiting", waiting)}`), queue);
   });
   byId("locks").replaceChildren(...(lines.length ? lines : [make("li", { class: "empty" }, t("No lock is held."))]));
 }

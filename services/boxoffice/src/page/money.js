@@ -1,13 +1,15 @@
-// The money: buyers click twice, without and with a lock on their key. The statements come from the card processor's ledger.
+// The money: buyers click twice, without and with a lock on their purchase key.
 
 import { ask } from "./api.js";
 import { say } from "./dom.js";
+import { easel } from "./easel.js";
 import { succeeded } from "./notice.js";
-import { describe, play } from "./rounds.js";
-import { statement } from "./statement.js";
-import { lookOf, sideBySide } from "./verdicts.js";
-import { enable, fill, find, onPress, whileShown } from "./view.js";
-import { nameOf, t } from "./words.js";
+import { drawCards } from "./pictures/cards.js";
+import { HALF } from "./pictures/half.js";
+import { describe, lookOfRound, play } from "./rounds.js";
+import { sideBySide } from "./verdicts.js";
+import { enable, find, onPress, whileShown } from "./view.js";
+import { t } from "./words.js";
 
 /** @typedef {import("./rounds.js").Round} Round */
 
@@ -20,31 +22,33 @@ class Side {
   round;
   /** Whether the statements on the screen are final. */
   isRead = false;
-  /** The round whose result a new press has removed. */
-  dismissed = "";
+  /** @type {import("./pictures/cards.js").Statement[] | undefined} */
+  statements;
 
-  /** @param {string} strategy */
-  constructor(strategy) {
+  /**
+   * @param {string} strategy
+   * @param {string} title
+   */
+  constructor(strategy, title) {
     this.strategy = strategy;
     this.card = find(`#money [data-strategy=${strategy}]`);
-    this.showStatements([]);
-    this.show(undefined);
+    this.showCards = easel(find(".easel", this.card), HALF.height, (size) => {
+      const { round, statements } = this;
+      const [eventId, doubleCharged] = [round?.event_id, round?.result?.double_charged];
+      return drawCards({ title, eventId, buyers: BUYERS, statements, doubleCharged, look: lookOfRound(round), size });
+    });
   }
 
-  /** @param {Round | undefined} newest */
-  show(newest) {
-    const round = newest?.id === this.dismissed ? undefined : newest;
-    if (round?.id !== this.round?.id) {
-      this.isRead = false;
-      this.showStatements([]);
-    }
+  /** @param {Round | undefined} round */
+  show(round) {
+    if (round?.id !== this.round?.id) [this.isRead, this.statements] = [false, undefined];
     this.round = round;
+    this.card.classList.toggle("in-progress", round?.status === "running");
     const result = round?.result;
-    const numbers = [round?.request.buyers, result?.sold, result?.double_charged];
-    this.card.querySelectorAll("dd").forEach((digits, at) => say(digits, String(numbers[at] ?? "–")));
-    this.card.dataset.look = lookOf(result);
     const broken = result?.double_charged ? t("Two clicks became two purchases.") : "";
-    say(find(".status", this.card), round ? describe(round, t("Every buyer pays once."), broken) : t("Not run yet."));
+    const words = round ? describe(round, t("Every buyer pays once."), broken) : "";
+    say(find(".status", this.card), result ? `${words} ${t("Tickets sold: {0}.", result.sold)}` : words);
+    this.showCards();
   }
 
   async readStatements() {
@@ -53,18 +57,12 @@ class Side {
     const { ok, body } = await ask("GET", `/v1/audit/${round.event_id}/statements`);
     if (!ok || round.id !== this.round?.id) return;
     this.isRead = round.status !== "running";
-    this.showStatements(body.statements);
-  }
-
-  /** @param {import("./statement.js").Statement[]} statements */
-  showStatements(statements) {
-    const charges = new Map(statements.map(({ buyer, charges }) => [nameOf(buyer), charges]));
-    const names = Array.from({ length: BUYERS }, (_, at) => nameOf(`burst-${at}-`));
-    fill(find(".statements", this.card), names.map((name) => statement(name, charges.get(name) ?? [])));
+    this.statements = body.statements;
+    this.showCards();
   }
 }
 
-const sides = ["none", "raft"].map((strategy) => new Side(strategy));
+const sides = [new Side("none", t("Without the lock")), new Side("raft", t("With the lock"))];
 
 /**
  * Whether a round belongs to this view.
@@ -84,10 +82,6 @@ export function start() {
   const button = find("#double-click");
   onPress(button, async () => {
     enable(button, false);
-    for (const side of sides) {
-      side.dismissed = side.round?.id ?? side.dismissed;
-      side.show(undefined);
-    }
     // Only the protection of the money differs. There is a seat for every click, so that "sold out" prevents no charge.
     const [first, then] = sides.map(({ strategy }) => ({ strategy: "raft", charge_strategy: strategy }));
     succeeded(await play({ ...first, then, buyers: BUYERS, clicks: 2, capacity: 2 * BUYERS }));

@@ -11,7 +11,7 @@ import { ifEnglish, t } from "./words.js";
  * @property {string} event_id
  * @property {string} status
  * @property {import("./verdicts.js").Request} request
- * @property {{ phase: string, answered: number, expected: number }} progress
+ * @property {{ phase: string, answered: number, expected: number, outcomes: Record<string, number> }} progress
  * @property {import("./verdicts.js").Result} [result]
  * @property {string} [detail]
  * @property {string} [next] the second round that `request.then` has started
@@ -48,6 +48,12 @@ export async function play(request) {
   }
   return answer;
 }
+
+/**
+ * Returns the colour of a round. One that has ended without a result is unknown.
+ * @param {Round} [round]
+ */
+export const lookOfRound = (round) => (!round || round.status === "running" ? "" : lookOf(round.result) || "unsure");
 
 /**
  * Describes a round in a sentence.

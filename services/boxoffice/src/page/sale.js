@@ -94,7 +94,7 @@ async function send(times) {
       card: form.card.value,
     },
   };
-  const label = `${t("key {0}", key.slice(0, 6))}… · ${form.strategy.value}`;
+  const label = `${t("purchase key {0}", key.slice(0, 6))}… · ${form.strategy.value}`;
   keyUsed = true;
   byId("buy-again").disabled = false;
   const sent = Array.from({ length: times }, () => ask("POST", "/v1/purchases", order).then((answer) => show(answer, label)));
@@ -124,7 +124,7 @@ function sentence(answer) {
   // The list keeps its answers, so this one must stay true when the shop is back.
   if (answer.status === 0 && answer.ms) return t("The result is not known. Send the same request again.");
   if (!answer.ok) return answer.words;
-  if (answer.status === 202) return t("Not finished yet. The shop continues. Send it again with the same key to see the result.");
+  if (answer.status === 202) return t("Not finished yet. The shop continues. Send it again with the same purchase key to see the result.");
   const tickets = body?.tickets?.length ?? 0;
   const wait = body?.timings ? `, ${t("{0} ms waiting for locks", body.timings.lock_wait_ms.toFixed(1))}` : "";
   const price = body?.amount ? `, ${money(body.amount)}` : "";

@@ -68,6 +68,8 @@ function remember(round) {
 function showRounds() {
   const shown = sideBySide(onStage([...aboutSeats(), ...rooms.values()]), sideOf);
   lanes.forEach((lane, at) => showLane(lane, shown[at], shown[1 - at]));
+  const isLeftOver = [...rounds.values()].some((round) => isRunning(round) && !onStage([round]).length);
+  say(byId("left-over"), isLeftOver ? t("The cleared round is still running. You can send buyers again when it has ended.") : "");
   showScores();
   showTimeline();
 }
@@ -91,12 +93,12 @@ function showLane(lane, round, other) {
 
 function showScores() {
   money.show(onStage(rounds.values()));
-  const rows = aboutSeats().reverse().map(({ request, event_id: event, status, result }) => {
+  const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
-    const numbers = result ? [result.sold, result.oversold, Math.round(result.purchases_per_s)] : [t(status), "", ""];
-    const audit = make("a", { href: `/workbench?event=${event}#audit` }, t(result?.verdict ?? "Audit"));
+    const numbers = result ? [result.sold, result.oversold] : [t(status), ""];
+    const audit = make("a", { href: `/workbench?event=${event}#audit` }, t(lookOf(result) === "unsure" ? "unknown" : (result?.verdict ?? "Audit")));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
-    return make("tr", { class: lookOf(result) === "bad" ? "alarm" : "" }, make("th", { scope: "row" }, strategy), ...cells);
+    return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
   });
   byId("score-rows").replaceChildren(...rows);
   byId("no-score").hidden = rows.length > 0;
@@ -108,18 +110,14 @@ async function run(which) {
   if (!byId("send").reportValidity()) return;
   setBusy(true);
   const [first, then] = which.map(({ strategy }) => ({ strategy }));
-  for (const lane of which) {
-    lane.clear(Number(form.capacity.value));
-    say(lane.status, t(lane === which[0] ? "Creating the event…" : "Waiting for the other round…"));
-  }
+  // The old results stay until the new round replaces them, because the shop may refuse it.
   succeeded(await play({ ...first, then, capacity: Number(form.capacity.value), buyers: Number(form.buyers.value) }));
   await readRounds();
-  for (const lane of which) if (!lane.eventId) lane.clear();
   setBusy(false);
 }
 
 function setBusy(isBusy) {
-  for (const button of [byId("send-both"), ...lanes.map((lane) => lane.button)]) button.disabled = isBusy;
+  for (const control of [byId("send-both"), ...lanes.flatMap((lane) => [lane.button, lane.select])]) control.disabled = isBusy;
 }
 
 /** Empties the stage when the presenter has cleared it, in this tab or in another one. */
@@ -127,10 +125,10 @@ function receiveCleared(at) {
   const isNew = at && clearedAt !== undefined && at !== clearedAt;
   // A front door that has restarted does not know the time.
   clearedAt = at ?? clearedAt ?? null;
-  if (!isNew) return;
+  if (!isNew) return showRounds();
   for (const kept of [rounds, rooms]) {
     const staying = onStage(kept.values());
-    for (const [id, round] of kept) if (!staying.includes(round)) kept.delete(id);
+    for (const [id, round] of kept) if (!staying.includes(round) && !isRunning(round)) kept.delete(id);
   }
   for (const lane of lanes) {
     lane.select.selectedIndex = 0;
@@ -141,6 +139,7 @@ function receiveCleared(at) {
   dismiss();
   faults.refresh();
   showRounds();
+  readRounds();
 }
 
 // --- sales ---
@@ -188,13 +187,14 @@ async function showRoom(id) {
 
 function receiveLab(lab) {
   showLab(lab);
+  document.body.classList.toggle("lab-ended", Boolean(lab?.why));
   showPanel();
 }
 
 function showPanel() {
   for (const menu of ["#views", "#tabs"]) {
     const links = [...document.querySelectorAll(`${menu} a`)];
-    const chosen = links.find((link) => link.hash === location.hash) ?? links[0];
+    const chosen = links.find((link) => link.hash === location.hash) ?? (menu === "#views" && links[0]);
     for (const link of links) {
       byId(link.hash.slice(1)).hidden = link !== chosen;
       link.ariaCurrent = link === chosen;
@@ -216,6 +216,7 @@ whileShown(document.body, FAULTS_REFRESH_MS, async () => needsFaults() && faults
 byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
 byId("lanes").addEventListener("change", showTimeline);
 byId("lanes").append(...lanes.map((lane) => lane.card));
+byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((lane) => lane.move()));
 byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
 byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
 for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));

@@ -2,18 +2,14 @@
 // A line joins buyers who read the same number: they got the same seat.
 
 import { make } from "./dom.js";
+import { shape, widthOf } from "./pictures/draw.js";
+import { shorten } from "./pictures/fit.js";
 import { nameOf, t } from "./words.js";
 
 const ROW = 18;
-const NAMES = 116;
+/** The room between a name and its row, for the number that was read. */
+const GAP = 46;
 const SLOW_MS = 12_000;
-
-function shape(tag, attributes, ...children) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
-  element.append(...children);
-  return element;
-}
 
 /** Selects as many sales as there are rows: from the first number on that was read twice. */
 function select(sales, rows) {
@@ -35,7 +31,9 @@ export function draw(box, sales) {
   }
   const from = Math.min(...rows.map((sale) => sale.read_us - sale.waited_us));
   const to = Math.max(...rows.map((sale) => sale.written_us));
-  const x = (at) => NAMES + ((at - from) / (to - from || 1)) * (width - NAMES - 10);
+  const labels = rows.map((sale) => shorten(nameOf(sale.buyer), width / 3, "t14"));
+  const left = GAP + Math.max(...labels.map((label) => widthOf(label, "t14")));
+  const x = (at) => left + ((at - from) / (to - from || 1)) * (width - left - 10);
   const names = shape("g", {});
   const race = shape("g", { class: "race" });
   const lastRead = new Map();
@@ -45,7 +43,7 @@ export function draw(box, sales) {
     // `atomic` writes without the number that it has read.
     const before = sale.available_read != null && lastRead.get(sale.available_read);
     lastRead.set(sale.available_read, { x: read, y });
-    names.append(shape("text", { x: 0, y: y + 5 }, nameOf(sale.buyer).slice(0, 10)));
+    names.append(shape("text", { x: 0, y: y + 5 }, labels[at]));
     race.append(
       shape("rect", { class: "wait", x: asked, y: y - 2, width: read - asked, height: 4 }),
       shape("rect", { class: "write", x: read, y: y - 6, width: Math.max(written - read, 2), height: 12 }),
