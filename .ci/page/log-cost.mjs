@@ -25,8 +25,8 @@ await withShop(async ({ shop, visit }) => {
   async function salesPerSecond(shallBeOpen) {
     if (isOpen !== shallBeOpen) {
       isOpen = shallBeOpen;
-      await page.goto(isOpen ? "/#log" : "about:blank");
-      if (isOpen) await shows(page, ".entry", /token/);
+      await page.goto(isOpen ? "/explore#log" : "about:blank");
+      if (isOpen) await shows(page, "[data-entry]", /lock/);
       await sleep(SETTLE_MS);
     }
     const [before, began] = [sales, performance.now()];

@@ -3,36 +3,35 @@
 import { ask, freshKey } from "./api.js";
 import { ms } from "./dom.js";
 import * as faults from "./faults.js";
-import { beginTurn } from "./log-askers.js";
 import { succeeded } from "./notice.js";
 import { t } from "./words.js";
 
 /** @typedef {(sentence: string) => void} Tell */
+/** @typedef {import("./log-watch.js").LogWatch} LogWatch */
 
 /**
  * One purchase, which takes a lock in checkout, in inventory and in billing.
+ * @param {LogWatch} watch
  * @param {Tell} tell
  * @param {AbortSignal} cleared
  */
-export async function oneBuyer(tell, cleared) {
+export async function oneBuyer(watch, tell, cleared) {
   const eventId = await createEvent();
   if (!eventId) return;
-  const endTurn = await beginTurn(eventId, "Ana");
-  tell(await buy("Ana", eventId, "raft", cleared).finally(endTurn));
+  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, "raft", cleared)));
 }
 
 /**
  * Ana buys, the leader is isolated, and Ben buys. They take only the event's lock, so that all entries fit on the screen.
+ * @param {LogWatch} watch
  * @param {Tell} tell
  * @param {AbortSignal} cleared
  */
-export async function isolateLeader(tell, cleared) {
+export async function isolateLeader(watch, tell, cleared) {
   const eventId = await createEvent();
   if (!eventId) return;
-  const endAna = await beginTurn(eventId, "Ana");
-  tell(await buy("Ana", eventId, "unique", cleared).finally(endAna));
-  const endBen = await beginTurn(eventId, "Ben");
-  const hasBought = await buyWithoutLeader(eventId, tell, cleared).finally(endBen);
+  tell(await watch.during(eventId, "Ana", () => buy("Ana", eventId, "unique", cleared)));
+  const hasBought = await watch.during(eventId, "Ben", () => buyWithoutLeader(eventId, tell, cleared));
   if (!hasBought) return;
   const audit = await ask("GET", `/v1/audit/${eventId}?wait=10s`);
   if (!cleared.aborted && succeeded(audit)) tell(t("Audit: {0}.", t(audit.body.verdict)));

@@ -1,6 +1,8 @@
-// Chooses the entries that the log view shows: the newest ones, and those that a node could not commit.
+// Chooses the few entries of one node's log that the picture shows. These functions only compute.
 //
-// The other nodes soon have many newer entries. The stuck ones keep their place, so that the room sees what replaces them.
+// An entry can hold several commands, and a node names only one of them. A release waits up to 20 ms for the next command, so it
+// often shares the entry of the next acquire, and is only counted there, in `more`. A list of such entries would look as if locks
+// were never released. So that list is *folded*: it has one row for each grant, which says whether the lock is free again.
 
 /**
  * @typedef {{ kind: string, name: string | null, token: number | null }} Action
@@ -8,75 +10,50 @@
  * @typedef {{ id: number, last_index: number | null, entries: Entry[] }} Log
  */
 
-export const COLUMNS = 6;
-const STUCK_MAX = 2;
+const ROWS_MAX = 4;
+/** A folded row has two lines of text. */
+const FOLDED_ROWS_MAX = 3;
 
-export class LogWindow {
-  /** @type {Log[]} */
-  logs = [];
-  /** @type {{ node: number, entries: Entry[] } | undefined} */
-  stuck;
+/** @type {(a: Entry, b: Entry) => boolean} Index and term identify an entry. */
+export const isSame = (a, b) => a.index === b.index && a.term === b.term;
 
-  /**
-   * @param {Log[]} logs
-   * @param {number[]} leaders the nodes that believe that they lead
-   */
-  update(logs, leaders) {
-    for (const { id, entries } of logs.filter(({ id }) => leaders.includes(id))) {
-      // A commit takes milliseconds. An entry that the last reading had as well is stuck.
-      const waiting = entries.filter(({ index, term, committed }) => !committed && this.entry(id, index)?.term === term);
-      const withAction = waiting.filter(({ action }) => action).slice(0, STUCK_MAX);
-      if (waiting.length && (!this.stuck || this.stuck.node === id)) this.stuck = { node: id, entries: withAction.length ? withAction : [waiting[0]] };
-    }
-    this.logs = logs;
-    // It was only slow, or its leader got a majority again.
-    if (this.fate() === "committed") this.stuck = undefined;
-  }
+/** @type {(entry: Entry, logs: Log[]) => number} Counts the nodes that have this entry. */
+export const copiesOf = (entry, logs) => logs.filter(({ entries }) => entries.some((other) => isSame(entry, other))).length;
 
-  /**
-   * @param {number} node
-   * @param {number} index
-   */
-  entry(node, index) {
-    return this.logs.find(({ id }) => id === node)?.entries.find((entry) => entry.index === index);
-  }
+/** @type {(entry: Entry) => string} An acquire that has a token was granted at once. */
+export const kindOf = ({ action }) => (action?.kind === "acquire" && action.token ? "grant" : (action?.kind ?? "routine"));
 
-  /** Says what has become of the first stuck entry. */
-  fate() {
-    if (!this.stuck) return "none";
-    const [{ index, term }] = this.stuck.entries;
-    const now = this.entry(this.stuck.node, index);
-    if (!now) return "unknown";
-    if (now.term !== term) return "replaced";
-    return now.committed ? "committed" : "stuck";
-  }
+/** @type {(grant: Entry, entries: Entry[]) => boolean} Whether one of the entries names the end of this grant. */
+export const hasEnd = (grant, entries) =>
+  entries.some((entry) => entry.committed && entry.action?.token === grant.action?.token && ["release", "expire"].includes(kindOf(entry)));
 
-  /** Frees the place of entries that are not stuck any more. */
-  moveOn() {
-    if (this.fate() !== "stuck") this.stuck = undefined;
-  }
-
-  /** Returns the indexes to show, in their order. */
-  indexes() {
-    const stuck = this.stuck?.entries.map(({ index }) => index) ?? [];
-    const withAction = this.logs.flatMap(({ entries }) => entries.filter(({ action }) => action).map(({ index }) => index));
-    return [...new Set([...stuck, ...withAction.sort((a, b) => b - a)])].slice(0, COLUMNS).sort((a, b) => a - b);
-  }
-
-  /**
-   * Counts the nodes that have this entry. Index and term identify it.
-   * @param {Entry} entry
-   */
-  copies({ index, term }) {
-    return this.logs.filter(({ id }) => this.entry(id, index)?.term === term).length;
-  }
-
-  /**
-   * Returns the stuck entry that this one has replaced on a node.
-   * @param {number} node
-   * @param {Entry} entry
-   */
-  replacedBy(node, { index, term }) {
-    return this.stuck?.node === node ? this.stuck.entries.find((old) => old.index === index && old.term !== term) : undefined;
-  }
+/**
+ * Returns the tokens of the grants whose release may be among the commands that an entry only counts.
+ * @param {Entry[]} entries
+ */
+export function unclearTokens(entries) {
+  const open = entries.filter((entry) => kindOf(entry) === "grant" && !hasEnd(entry, entries));
+  return open.filter((grant) => entries.some(({ index, more }) => more && index > grant.index)).map(({ action }) => action?.token ?? 0);
 }
+
+/**
+ * Returns the newest entries that have an action. If an old leader has a stuck entry, they begin where the logs differ.
+ * @param {Entry[]} entries of one node
+ * @param {Entry} [stuck]
+ */
+export function choose(entries, stuck) {
+  const actions = entries.filter((entry) => entry.action && !isRetry(entry, entries));
+  const locks = new Set(actions.flatMap(({ action }) => action?.name ?? []));
+  const isFolded = locks.size > 1 || unclearTokens(actions).length > 0;
+  const rows = actions.filter((entry) => !isFolded || kindOf(entry) !== "release");
+  const common = stuck ? rows.filter(({ term }) => term <= stuck.term) : [];
+  const recent = rows.slice(Math.max(common.length - 1, 0));
+  // The election keeps its row during a long sale, because it explains the stuck entry.
+  const election = recent.filter((entry) => stuck && entry.term > stuck.term && kindOf(entry) === "new_leader").slice(0, 1);
+  const chosen = [...new Set([...election, ...recent.reverse()])].slice(0, isFolded ? FOLDED_ROWS_MAX : ROWS_MAX);
+  return { isFolded, chosen: chosen.sort((a, b) => a.index - b.index) };
+}
+
+/** @type {(entry: Entry, entries: Entry[]) => boolean} A client that retries an acquire gets the same grant again. */
+const isRetry = (entry, entries) =>
+  kindOf(entry) === "grant" && entries.some(({ index, action }) => index < entry.index && action?.token === entry.action?.token);
