@@ -2,8 +2,8 @@
 
 import test from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { checkScene } from "./audited.mjs";
 import { openTab, shows, withShop } from "./browser.mjs";
+import { checkScene } from "./scene.mjs";
 
 /** With TALK_SECONDS, the presenter talks once before a write and once before a charge, and each scene is played once. */
 const TALK_MS = 1000 * Number(process.env.TALK_SECONDS ?? 0);
@@ -32,7 +32,7 @@ test("step by step", { concurrency: true }, (t) => Promise.all(["sell-twice", "p
         for (let time = 0; time < TIMES; time++) {
           await play(page);
           await checkScene(shop, page, !isRefused);
-          await shows(page, ".refused span", isRefused ? "refused: the token is too old" : "");
+          await shows(page, ".doing.refused", isRefused ? "refused: the token is too old" : "");
         }
       });
     }

@@ -11,28 +11,43 @@ import { explain, ifEnglish, t } from "./words.js";
  * @property {Step[]} steps
  * @property {(number | null)[]} numbers the place of each step among those of both purchases
  * @property {string | null} sql
+ * @property {string | null} [next_sql] the statement that will run
  * @property {string} keep_alive
  * @property {boolean} loses_reply
  * @property {string | null} answer
  *
  * @typedef {object} Scene
  * @property {string} event_id
+ * @property {string} started_at
  * @property {Setup} setup
  * @property {Column[]} columns
- * @property {Record<string, string | number | null> | null} row
+ * @property {{ available?: number, version?: number, owner?: string | null, token: number } | null} row
  * @property {{ state: string, token?: number }} lock
- * @property {import("./statement.js").Statement[] | null} statements
+ * @property {{ buyer: string, charges: import("./price.js").Money[] }[] | null} statements
+ * @property {boolean} has_vote
  * @property {{ yes: number, no: number, is_closed: boolean }} votes
  * @property {{ sold: number, oversold: number, double_charged: number } | null} result
  */
 
 export const STEPS = ["lock", "read", "write", "unlock", "charge"];
 
+/** @type {(setup: Setup) => Scene} Returns what to show before the shop has a scene. */
+export function emptyScene(setup) {
+  const column = { started: 0, steps: [], numbers: [], sql: null, keep_alive: "normal", loses_reply: false, answer: null };
+  return {
+    event_id: "", started_at: "", setup, columns: [column, column], row: null, lock: { state: "free" }, statements: [],
+    has_vote: false, votes: { yes: 0, no: 0, is_closed: false }, result: null,
+  };
+}
+
 /** @param {Setup} setup */
 export const isAboutSeats = ({ challenge }) => challenge === "sell-twice";
 
 /** @param {Setup} setup */
 export const buyersOf = (setup) => ["Ana", isAboutSeats(setup) ? "Ben" : "Ana"];
+
+/** @type {(setup: Setup) => string[]} Returns the names of the two requests. */
+export const namesOf = (setup) => (isAboutSeats(setup) ? buyersOf(setup) : [1, 2].map((click) => t("click {0}", click)));
 
 /** @param {Setup} setup */
 export const hasLock = ({ protection }) => protection.startsWith("raft");
@@ -48,7 +63,7 @@ export const questionOf = (setup) => t(isAboutSeats(setup) ? "Will the seat be s
 export function resultOf({ setup, result }) {
   if (!result) return ["", ""];
   const { sold, oversold, double_charged: extra } = result;
-  const look = oversold || extra ? "bad" : "good";
+  const look = oversold || extra ? "bad" : sold ? "good" : "unsure";
   if (!sold) return [t("No: nothing was sold."), look];
   if (!isAboutSeats(setup)) return [t(extra > 1 ? "Yes: Ana paid {0} times." : extra ? "Yes: Ana paid twice." : "No: Ana paid once.", extra + 1), look];
   const seat = t(oversold ? "Yes: the seat was sold twice." : "No: the seat was sold once.");
@@ -67,7 +82,7 @@ export function describeStep(setup, column, at) {
   if (steps[at]) return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
   if (at < started && !answer) return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
   if (at === STEPS.length - 1 && at < started && answer === "ticket") {
-    const retry = setup.payment_key === "fresh" ? "reply lost; sent again with a new key" : "reply lost; sent again with the same key";
+    const retry = setup.payment_key === "fresh" ? "reply lost; retry with a new payment key" : "reply lost; retry with the same payment key";
     return [t(column.loses_reply ? retry : "the card is charged"), "done"];
   }
   // A request that ends inside the critical section also leaves it.
@@ -90,7 +105,7 @@ function finished(setup, column, { step, token, available, version, is_used: isU
     case "read_stock":
       return `available = ${available}, version\u00a0=\u00a0${version}`;
     case "read_key":
-      return t(setup.protection === "database" ? "needs no read" : isUsed ? "the key has a purchase" : "the key is new");
+      return t(setup.protection === "database" ? "needs no read" : isUsed ? "the purchase key is used" : "the purchase key is unused");
     case "written":
       return t(isAboutSeats(setup) ? "takes the seat" : "saves a purchase");
     case "refused_token":
@@ -100,20 +115,6 @@ function finished(setup, column, { step, token, available, version, is_used: isU
     default:
       return t(hasLock(setup) && !hasExpired ? "releases the lock" : "nothing to release");
   }
-}
-
-/**
- * Returns the line of a write that has decided, which is its last one, as its conditions. Each has its keyword, its text,
- * and whether it has refused the write.
- * @param {string} sql
- * @param {Step} write
- * @returns {[string, string, boolean][]}
- */
-export function decidingLine(sql, { step }) {
-  const parts = sql.slice(sql.lastIndexOf("\n") + 1).trim().split(/ (?=and )/);
-  // The services find out whether the token was too old. Otherwise only the last condition can fail.
-  const failed = step === "refused_token" ? parts.find((part) => part.includes("$token")) : parts.at(-1);
-  return parts.map((part) => [part.replace(/ .*/, " "), part.replace(/^\S+ /, ""), step !== "written" && part === failed]);
 }
 
 /**

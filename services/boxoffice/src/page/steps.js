@@ -1,11 +1,12 @@
 // Ana and Ben, step by step. The buttons release real requests, which wait inside the services; the view shows what they report.
 
 import { ask } from "./api.js";
-import { figure, make, say } from "./dom.js";
+import { make, say } from "./dom.js";
 import { PAGE, on } from "./live.js";
 import { dismiss, succeeded } from "./notice.js";
-import { STEPS, buyersOf, decidingLine, describeAnswer, describeStep, hasLock, isAboutSeats, questionOf, resultOf } from "./scene.js";
-import { statement } from "./statement.js";
+import { drawRace } from "./pictures/race.js";
+import { money } from "./price.js";
+import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, namesOf, questionOf, resultOf } from "./scene.js";
 import { enable, fill, find, onPress } from "./view.js";
 import { t } from "./words.js";
 
@@ -15,8 +16,6 @@ import { t } from "./words.js";
  * @typedef {import("./scene.js").Column} Column
  */
 
-/** @type {Column} */
-const NOT_STARTED = { started: 0, steps: [], numbers: [], sql: null, keep_alive: "normal", loses_reply: false, answer: null };
 const view = find("#steps");
 const selects = [...view.querySelectorAll("select")];
 /** @type {Scene | null} */
@@ -70,80 +69,65 @@ function receive(newer) {
 }
 
 function draw() {
-  const setup = scene?.setup ?? chosen();
-  const columns = scene?.columns ?? [NOT_STARTED, NOT_STARTED];
-  const names = isAboutSeats(setup) ? buyersOf(setup) : [1, 2].map((click) => t("click {0}", click));
+  const shown = scene ?? emptyScene(chosen());
+  const { setup, columns, row } = shown;
   // The menus label what is on the screen, also if another tab has started it.
   if (!queued) for (const select of selects) select.value = setup[/** @type {keyof Setup} */ (select.name)];
   view.ariaBusy = String(queued > 0 || columns.some(isBusy));
-  view.querySelectorAll(".actor").forEach((card, at) => drawColumn(card, setup, columns[at], names[at]));
-  drawRow();
-  drawLock(setup, columns, names);
-  const statements = scene ? scene.statements : [];
-  /** @param {string} name */
-  const chargesOf = (name) => (statements ? (statements.find(({ buyer }) => buyer === name)?.charges ?? []) : undefined);
-  fill(find(".statements", view), (isAboutSeats(setup) ? names : ["Ana"]).map((name) => statement(name, chargesOf(name))));
+  // The presenter chooses the order, so a write is known to be next only after the other one.
+  const next = [0, 1].find((at) => columns[1 - at].sql);
+  fill(find(".race", view), [drawRace(shown, { next })]);
+  view.querySelectorAll(".actor").forEach((card, at) => drawActor(card, shown, at));
+  const fields = Object.entries(row ?? {}).filter(([name]) => name !== "table");
+  say(find("#row"), fields.map(([name, value]) => `${name}=${value}`).join(" ") || (scene ? "?" : ""));
+  drawLock(shown);
   enable(button("lose-reply"), columns.some(({ answer, started, loses_reply: loses }) => !answer && !loses && started < STEPS.length));
-  drawVote(setup);
+  drawVote(shown);
 }
 
-/**
- * @param {Element} card
- * @param {Setup} setup
- * @param {Column} column
- * @param {string} name
- */
-function drawColumn(card, setup, column, name) {
-  say(find("h2", card), isAboutSeats(setup) ? name : `Ana, ${name}`);
-  say(find("button", card), t("Step {0}", name));
+/** @type {(card: Element, scene: Scene, at: number) => void} Shows the button of a request, and how far it has come. */
+function drawActor(card, { setup, columns, statements }, at) {
+  const column = columns[at];
+  say(find("button", card), t("Step {0}", namesOf(setup)[at]));
   enable(find("button", card), !column.answer && !isBusy(column));
-  fill(find("ol", card), STEPS.map((step, at) => {
-    const [words, state] = describeStep(setup, column, at);
-    return make("li", { class: at === 0 && column.keep_alive === "expired" ? "expired" : state },
-      make("i", { class: "order" }, String(column.numbers[at] ?? "")), make("b", {}, t(step)), make("span", {}, words),
-      step === "write" && column.sql ? sqlLine(column.sql, column.steps[at]) : null);
-  }));
+  const steps = STEPS.map((_, step) => describeStep(setup, column, step));
+  fill(find("ol", card), steps.map(([title, state], step) =>
+    make("li", { class: step === 0 && column.keep_alive === "expired" ? "expired" : state, title },
+      make("i", { class: "order" }, String(column.numbers[step] ?? "")), make("b", {}, t(STEPS[step])))));
+  const [words, state] = steps.find(([, state]) => state === "refused") ?? steps[column.started - 1] ?? ["", ""];
+  say(find(".doing", card), words);
+  find(".doing", card).className = `doing ${state}`;
   say(find(".answer", card), describeAnswer(column));
+
+  // Both clicks of Ana use one card, which is shown once.
+  const buyer = buyersOf(setup)[at];
+  const charges = (statements?.find((it) => it.buyer === buyer)?.charges ?? []).map((it) => make("b", { class: "charge" }, money(it)));
+  const willLose = column.loses_reply && !column.answer;
+  const empty = make("span", {}, !statements ? "?" : willLose ? t("the reply will be lost") : t("no charge"));
+  const statement = [make("span", {}, t("{0}’s card:", buyer)), ...charges, ...(willLose || !charges.length ? [empty] : [])];
+  fill(find(".charges", card), at === 0 || isAboutSeats(setup) ? statement : willLose ? [empty] : []);
 }
 
-/**
- * @param {string} sql
- * @param {import("./scene.js").Step} write
- */
-function sqlLine(sql, write) {
-  const conditions = decidingLine(sql, write).flatMap(([keyword, text, hasFailed]) => [" ", make("samp", {}, keyword, hasFailed ? make("mark", {}, text) : text)]);
-  return make("code", { title: sql.trim().replace(/\n +/g, "\n") }, ...conditions.slice(1));
-}
-
-function drawRow() {
-  const columns = Object.entries(scene?.row ?? {}).filter(([name]) => name !== "table");
-  fill(find("#row"), columns.length ? columns.map(([name, value]) => figure(name, value ?? "–")) : [figure("\u00a0", scene ? "?" : "–")]);
-}
-
-/**
- * @param {Setup} setup
- * @param {Column[]} columns
- * @param {string[]} names
- */
-function drawLock(setup, columns, names) {
-  const { state, token } = scene?.lock ?? { state: "free" };
+/** @param {Scene} scene */
+function drawLock({ setup, columns, lock: { state, token } }) {
   const at = columns.findIndex(({ steps }) => token && steps[0]?.token === token);
   const isExpiring = columns[at]?.keep_alive === "stopped";
-  const holder = [names[at], t("token {0}", token)].filter(Boolean).join(", ");
-  say(find("#holder"), !hasLock(setup) ? t("no lock") : token ? holder : t(state === "free" ? "free" : "no answer"));
+  const holder = token ? [namesOf(setup)[at], t("token {0}", token)].filter(Boolean).join(", ") : t(state === "free" ? "free" : "no answer");
+  say(find("#holder"), hasLock(setup) ? t("Lock: {0}", holder) : t("no lock"));
   find("#holder").className = isExpiring ? "expiring" : token ? "held" : "";
   say(button("expire-lock"), t(isExpiring ? "No more keep-alives…" : "Let the lock expire"));
   enable(button("expire-lock"), at >= 0 && !isExpiring && !columns[at].answer && columns[at].started <= STEPS.indexOf("unlock"));
 }
 
-/** @param {Setup} setup */
-function drawVote(setup) {
-  const { yes, no } = scene?.votes ?? { yes: 0, no: 0 };
-  say(find("#question"), questionOf(setup));
-  fill(find("#tally"), Object.entries({ Yes: yes, No: no }).map(([guess, count]) =>
-    make("label", {}, t(guess), make("progress", { value: count, max: yes + no || 1 }), make("b", {}, String(count)))));
-  const [result, look] = scene ? resultOf(scene) : ["", ""];
-  const hint = !scene ? "No scene is running. Reset starts one." : scene.votes.is_closed ? "The vote is closed." : "Vote at {0}";
+/** @param {Scene} shown */
+function drawVote(shown) {
+  const { yes, no, is_closed: hasClosed } = shown.votes;
+  const isClosed = hasClosed || !shown.has_vote;
+  const [result, look] = resultOf(shown);
+  say(find("#question"), questionOf(shown.setup));
+  // A tally before the result would change the guesses.
+  say(find("#tally"), yes + no === 0 ? "" : result ? t("Votes: {0} yes, {1} no", yes, no) : t("Answers: {0}", yes + no));
+  const hint = !scene ? "No scene is running. Reset starts one." : isClosed ? "The vote is closed." : "Vote at {0}";
   say(find("#result"), result || t(hint, `${location.host}/buy`));
   find("#result").dataset.look = look;
 }
