@@ -1,6 +1,6 @@
 // Keeps a connection to `/v1/stream`. This file is also the shared worker that does so for all tabs.
 
-const MESSAGES = ["open", "error", "alive", "topology", "locks", "lab", "cleared", "scene", "round", "sales"];
+const MESSAGES = ["open", "error", "alive", "topology", "locks", "lab", "cleared", "scene", "round", "sales", "audience"];
 const RETRY_MS = 1000;
 /** The server sends `alive` once per second. After this time without it, the page's data counts as old. */
 const SILENT_MS = 3000;

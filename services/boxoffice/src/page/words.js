@@ -1,10 +1,15 @@
-// Translates the page. The code and the HTML contain the English texts; the files `spanish*.js` have the Spanish ones.
+// Translates the page. The code and the HTML contain the English texts; the files imported here have the Spanish ones.
 
+import PHONE from "./phone/spanish.js";
+import RACE from "./pictures/spanish/race.js";
+import RAFT from "./pictures/spanish/raft.js";
+import SALE from "./pictures/spanish/sale.js";
 import { STAGE } from "./spanish.js";
 import { PROBLEMS } from "./spanish-problems.js";
 import { WORKBENCH } from "./spanish-workbench.js";
+import TALK from "./talk/spanish.js";
 
-const SPANISH = { ...STAGE, ...WORKBENCH };
+const SPANISH = { ...STAGE, ...WORKBENCH, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
 
 const chosen = new URLSearchParams(location.search).get("lang");
 if (chosen) localStorage.setItem("lang", chosen);
@@ -41,6 +46,7 @@ export function translate() {
   for (const field of document.querySelectorAll("input[placeholder]")) field.placeholder = t(field.placeholder);
   for (const field of document.querySelectorAll("input[value]")) field.defaultValue = t(field.defaultValue);
   const other = document.getElementById("language");
+  if (!other) return;
   other.lang = isSpanish ? "en" : "es";
   other.textContent = other.lang.toUpperCase();
   other.title = isSpanish ? "English" : "Español";
