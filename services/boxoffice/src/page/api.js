@@ -24,7 +24,7 @@ async function signIn() {
 
 /** Sends a request and returns the answer. Without an answer, it returns the status 0 and does not throw. */
 export async function ask(method, path, request = {}) {
-  const { body, headers, timeoutMs } = request;
+  const { body, headers, timeoutMs, mayPrompt = true } = request;
   await signedIn;
   const token = sessionStorage.getItem("presenter-token");
   const began = performance.now();
@@ -39,7 +39,7 @@ export async function ask(method, path, request = {}) {
     });
     const text = await response.text();
     const answer = parse(text);
-    if (response.status === 401 && askForToken(token, answer?.detail)) return ask(method, path, request);
+    if (response.status === 401 && mayPrompt && askForToken(token, answer?.detail)) return ask(method, path, request);
     return {
       ok: response.ok,
       status: response.status,

@@ -1,0 +1,53 @@
+// The pictures of the first and the last slide.
+
+import { t } from "../words.js";
+import { box, group, icon, line, moved, picture, shape, text } from "./draw.js";
+import { fitted } from "./fit.js";
+
+const LOOPBACK = /^(localhost$|127\.|\[::1\])/;
+
+/**
+ * Draws Ana, Ben and the last seat, and the ticket with which phones join.
+ * @param {URL} shop the address in the browser
+ * @param {number} phones how many have joined
+ */
+export function drawLobby(shop, phones) {
+  const words = t("One seat. Two buyers. The same instant.");
+  const invites = phones > 0 || !LOOPBACK.test(shop.hostname);
+  /** @type {(name: "ana" | "ben", x: number, words: string) => SVGElement} */
+  const buyer = (name, x, words) => moved(x, 0,
+    box(-78, 296, 156, 52, name, 26), shape("path", { d: "M-10 347l10 13 10-13z", class: name }),
+    text(0, 332, "t28 bold middle white", t("Buy!")), icon(name, 0, 558, 3.6), text(0, 600, `t32 bold middle ${name}`, words));
+  return picture(`${words} ${t("Phones: {0}", phones)}`, [
+    text(64, 178, "t32 bold soft", words),
+    moved(invites ? 434 : 640, 0,
+      shape("path", { d: "M-44 216h88l126 346H-170z", class: "well dim" }), shape("ellipse", { cy: 562, rx: 170, ry: 30, class: "edge" }),
+      icon("seat", 0, 568, 2.6), buyer("ana", -292, "Ana"), buyer("ben", 292, "Ben")),
+    invites && moved(856, 140, drawInvitation(shop, phones)),
+  ]);
+}
+
+/** @type {(shop: URL, phones: number) => SVGElement} */
+const drawInvitation = (shop, phones) => group("day", group("ink",
+  shape("path", { d: "M20 0h320q20 0 20 20v370a16 16 0 0 0 0 32v44q0 20-20 20H20q-20 0-20-20v-44a16 16 0 0 0 0-32V20q0-20 20-20z", class: "white" }),
+  shape("image", { href: `/qr.svg?origin=${encodeURIComponent(shop.origin)}`, x: 20, y: 46, width: 320, height: 320 }),
+  text(180, 48, "t32 bold middle", t("Play along")),
+  fitted(180, 382, 330, 24, "middle", `${shop.host}/buy`),
+  line("M30 406h300", "thin grey dashed"),
+  text(180, 462, "joined t46 bold middle", t("{0} joined", phones))));
+
+/**
+ * Draws three numbered rows.
+ * @param {string[][]} rows a heading and a sentence each
+ * @param {boolean} hasIcons whether the rows are about the seat, the card and the lock
+ */
+export function drawList(rows, hasIcons) {
+  const icons = [
+    group("", icon("seat", 1130, 118, 1.12, "grey"), icon("ben", 1130, 87, 1.2)),
+    icon("card", 1130, 72, 1.05),
+    icon("member", 1130, 72, 2),
+  ];
+  return picture(rows.flat().join(" "), rows.map(([heading, sentence], at) => moved(0, 154 + 160 * at,
+    box(64, 0, 1152, 144, "well", 20), text(116, 95, "t64 bold middle soft", String(at + 1)),
+    text(172, 66, "t46 bold", heading), text(172, 110, "t28", sentence), hasIcons && icons[at])));
+}

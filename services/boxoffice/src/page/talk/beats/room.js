@@ -1,0 +1,48 @@
+// The beat in which the phones race for one seat, without and with the lock.
+
+import { freshKey } from "../../api.js";
+import { drawPair } from "../../pictures/pair.js";
+import { drawHall } from "../../pictures/hall.js";
+import { t } from "../../words.js";
+import { feed } from "../feed.js";
+import { expect } from "../shop.js";
+
+/**
+ * @typedef {import("../shop.js").Shop} Shop
+ * @typedef {{ eventId?: string, sold?: number, look?: "good" | "bad" }} Side
+ */
+
+/** @type {(shop: Shop, strategy: string) => Promise<Side>} The front door takes the strategy from the event's id. */
+async function open(shop, strategy) {
+  const eventId = `room-${strategy}-${freshKey()}`;
+  // Fingers are slower than programs. Both sales get the same pause between the read and the write.
+  await shop.arm("inventory.critical-section", { effect: "delay=2s", scope: eventId });
+  await shop.createEvent(1, eventId);
+  return { eventId };
+}
+
+/** @type {(shop: Shop, side?: Side) => Promise<import("../shop.js").Audit>} */
+async function count(shop, side) {
+  expect(side?.eventId);
+  const audit = await shop.audit(side.eventId);
+  expect(audit.sold, "No phone has bought the seat yet.");
+  Object.assign(side, { sold: audit.sold, look: audit.verdict === "pass" ? "good" : "bad" });
+  return audit;
+}
+
+/** @type {(title: string, isSafe: boolean, side?: Side) => SVGElement} */
+const hall = (title, isSafe, { eventId, sold, look } = {}) =>
+  drawHall({ title, isSafe, eventId, sold, look: look ?? "", capacity: 1, sales: feed.salesOf(eventId) });
+
+/** @type {import("./index.js").Play<{ weak?: Side, safe?: Side }>} */
+export const room = {
+  place: "inventory",
+  phonesMin: 2,
+  moves: [
+    async (shop, facts) => { facts.weak = await open(shop, "none"); },
+    async (shop, { weak }) => expect((await count(shop, weak)).oversold, "Only one phone was fast enough. Count down, and tap together."),
+    async (shop, facts) => { facts.safe = await open(shop, "raft"); },
+    async (shop, { safe }) => expect((await count(shop, safe)).verdict === "pass"),
+  ],
+  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), false, weak), hall(t("With the lock"), true, safe)),
+};

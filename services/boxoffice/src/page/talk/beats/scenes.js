@@ -1,0 +1,152 @@
+// The beats in which Ana and Ben want the last seat. Their requests are real, and wait inside inventory after each step.
+
+import { drawRace } from "../../pictures/race.js";
+import { emptyScene } from "../../scene.js";
+import { PAGE } from "../feed.js";
+import { expect } from "../shop.js";
+
+/**
+ * @typedef {import("../../scene.js").Scene} Scene
+ * @typedef {{ scene?: Scene, next?: 0 | 1 }} Facts `next` is the buyer whose write the room waits for
+ */
+
+const [ANA, BEN] = /** @type {const} */ ([0, 1]);
+/** The steps of a purchase are lock, read, write, unlock and charge. */
+const [READ, WRITE, CHARGE] = [2, 3, 5];
+
+/** @param {string} protection */
+const setupOf = (protection) => ({ challenge: "sell-twice", protection, payment_key: "stable" });
+
+/** Steers the two purchases during one move. */
+class Director {
+  /**
+   * @param {import("../shop.js").Shop} shop
+   * @param {Facts} facts
+   * @param {(right: number) => Promise<void>} reveal
+   * @param {string} protection
+   */
+  constructor(shop, facts, reveal, protection) {
+    this.shop = shop;
+    this.facts = facts;
+    this.reveal = reveal;
+    this.setup = setupOf(protection);
+  }
+
+  /** Begins a new scene. */
+  async letAnaRead() {
+    this.facts.scene = (await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, this.setup)).scene;
+    await this.advance(ANA, READ);
+  }
+
+  /**
+   * Follows the scene until it has reached a state.
+   * @param {(scene: Scene) => unknown} isReached
+   * @returns {Promise<Scene>}
+   */
+  until(isReached) {
+    return this.shop.until(async () => {
+      const { scene } = await this.shop.call("GET", "/v1/scene");
+      expect(scene && scene.event_id === this.facts.scene?.event_id, "The two requests are not waiting any more. They wait five minutes at most.");
+      this.facts.scene = scene;
+      return Boolean(isReached(scene)) && scene;
+    });
+  }
+
+  /** @param {0 | 1} buyer */
+  step(buyer) {
+    return this.shop.call("POST", "/v1/scene/actions", { action: buyer === ANA ? "step-first" : "step-second" });
+  }
+
+  /**
+   * Runs a purchase up to this step, or to its answer.
+   * @param {0 | 1} buyer
+   * @param {number} last
+   */
+  async advance(buyer, last) {
+    for (;;) {
+      const { columns } = await this.until(({ columns }) => columns[buyer].answer || columns[buyer].steps.length >= columns[buyer].started);
+      if (columns[buyer].answer || columns[buyer].started >= last) return expect(last === CHARGE || !columns[buyer].answer);
+      await this.step(buyer);
+    }
+  }
+
+  async pauseAnaUntilHerLockExpires() {
+    const hasExpired = (/** @type {Scene} */ { columns }) => columns[ANA].keep_alive === "expired";
+    if (!hasExpired(await this.until(() => true))) await this.shop.call("POST", "/v1/scene/actions", { action: "expire-lock" });
+    await this.until(hasExpired);
+  }
+
+  /**
+   * Lets one buyer get the ticket, while the other waits before the write.
+   * @param {0 | 1} buyer
+   */
+  async sellTo(buyer) {
+    await this.advance(buyer, CHARGE);
+    expect(this.facts.scene?.columns[buyer].answer === "ticket");
+    this.facts.next = buyer === ANA ? BEN : ANA;
+  }
+
+  /**
+   * Runs the late write. The options of each poll about it are "refused" and "sold twice", in this order.
+   * @param {string} outcome what the database must do, so that the next frame is true
+   */
+  async writeLate(outcome) {
+    const buyer = this.facts.next ?? ANA;
+    await this.advance(buyer, CHARGE);
+    this.facts.next = undefined;
+    const { result, columns } = await this.until(({ result }) => result);
+    await this.reveal(result?.oversold ? 1 : 0);
+    expect(columns[buyer].steps[WRITE - 1]?.step === outcome && result?.sold === (outcome === "written" ? 2 : 1));
+  }
+}
+
+/** @type {(protection: string, moves: ((scene: Director) => Promise<void>)[]) => import("./index.js").Play<Facts>} */
+const play = (protection, moves) => ({
+  place: "inventory",
+  moves: moves.map((move) => (shop, facts, reveal) => move(new Director(shop, facts, reveal, protection))),
+  draw: ({ scene, next }) => drawRace(scene ?? emptyScene(setupOf(protection)), { next }),
+});
+
+export const race = play("none", [
+  (scene) => scene.letAnaRead(),
+  (scene) => scene.advance(BEN, READ),
+  (scene) => scene.sellTo(BEN),
+  (scene) => scene.writeLate("written"),
+]);
+
+export const statement = play("database", [
+  async (scene) => {
+    await scene.letAnaRead();
+    await scene.sellTo(BEN);
+  },
+  (scene) => scene.writeLate("refused_change"),
+]);
+
+export const paused = play("raft-unfenced", [
+  async (scene) => {
+    await scene.letAnaRead();
+    await scene.step(BEN);
+    expect(!(await scene.until(({ columns }) => columns[BEN].started)).columns[BEN].steps.length);
+  },
+  async (scene) => {
+    await scene.pauseAnaUntilHerLockExpires();
+    await scene.sellTo(BEN);
+  },
+  (scene) => scene.writeLate("written"),
+]);
+
+export const token = play("raft", [
+  async (scene) => {
+    await scene.letAnaRead();
+    await scene.pauseAnaUntilHerLockExpires();
+    await scene.sellTo(BEN);
+  },
+  (scene) => scene.writeLate("refused_token"),
+  async (scene) => {
+    await scene.letAnaRead();
+    await scene.pauseAnaUntilHerLockExpires();
+    await scene.advance(BEN, READ);
+    await scene.sellTo(ANA);
+  },
+  (scene) => scene.writeLate("refused_change"),
+]);

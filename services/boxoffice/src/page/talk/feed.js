@@ -1,0 +1,48 @@
+// What the shop reports by itself: its parts, the phones, and each sale.
+//
+// The talk does not share the stream of the other tabs (`live.js`). The front door ends a page's faults when its stream closes,
+// so those of the talk end with the talk's own tab.
+
+import { freshKey } from "../api.js";
+import { connect } from "../stream.js";
+
+/**
+ * @typedef {import("../pictures/hall.js").Sale & { event_id: string, written_us: number }} Sale
+ * @typedef {{ id: string, answered: number, tally: number[] | null }} Answers
+ */
+
+/** The name of this tab, for `?page=`. It stays the same after a reload. */
+export const PAGE = sessionStorage.getItem("talk-page") ?? freshKey();
+sessionStorage.setItem("talk-page", PAGE);
+
+/** Several times the sales of one beat. */
+const SALES_MAX = 1000;
+/** @type {Map<string, Sale>} After a reconnection, the front door sends sales again. */
+const sales = new Map();
+
+export const feed = {
+  isLost: false,
+  /** @type {import("../pictures/map.js").Topology | undefined} */
+  topology: undefined,
+  /** @type {{ phones: number, poll: Answers | null }} */
+  audience: { phones: 0, poll: null },
+  /** @param {string | undefined} eventId */
+  salesOf: (eventId) => [...sales.values()].filter((sale) => sale.event_id === eventId),
+};
+
+/** @param {Sale[]} newer */
+function addSales(newer) {
+  for (const sale of newer) sales.set(`${sale.written_us} ${sale.buyer}`, sale);
+  for (const key of [...sales.keys()].slice(0, -SALES_MAX)) sales.delete(key);
+}
+
+/** @param {(name: string, value: any) => void} onMessage is called when `feed` has the message */
+export function listen(onMessage) {
+  connect(PAGE, ({ name, data }) => {
+    const value = data && JSON.parse(data);
+    feed.isLost = name === "error";
+    if (name === "topology" || name === "audience") feed[name] = value;
+    if (name === "sales") addSales(value);
+    onMessage(name, value);
+  });
+}

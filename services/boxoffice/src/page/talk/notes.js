@@ -1,0 +1,42 @@
+// The presenter's second window: what to say, what the room sees, and the time. The talk's window sends all of it.
+
+import { say } from "../dom.js";
+import { fill, find } from "../view.js";
+import { t, translate } from "../words.js";
+import { onKey } from "./keys.js";
+
+/** @typedef {{ from?: string, slide: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message */
+
+const talks = new BroadcastChannel("talk");
+/** The tab that has opened this window, or else the first one that reports. */
+let talk = location.hash.slice(1);
+/** @type {Message | undefined} */
+let last;
+
+/** @param {Message} message */
+function show(message) {
+  talk ||= message.from ?? "";
+  if (message.from !== talk) return;
+  last = message;
+  const { texts, picture } = message.slide;
+  for (const [selector, words] of Object.entries(texts)) say(find(selector), words);
+  find("#key").hidden = !texts["#key span"];
+  fill(find("#preview"), [new DOMParser().parseFromString(picture, "image/svg+xml").documentElement]);
+  showTime();
+}
+
+function showTime() {
+  if (!last) return;
+  const { from, to, all } = last.slide.minutes;
+  const seconds = last.startedAt ? Math.floor((Date.now() - last.startedAt) / 1000) : 0;
+  const [late, early] = [seconds / 60 - to, from - seconds / 60].map(Math.floor);
+  say(find("#time"), `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`);
+  say(find("#pace"), late > 0 ? t("{0} min late", late) : early > 0 ? t("{0} min early", early) : t("On time"));
+  say(find("#planned"), t("of {0}:00", all));
+}
+
+translate();
+talks.addEventListener("message", ({ data }) => show(data));
+onKey((command) => talks.postMessage({ to: talk, command }));
+find("#key").addEventListener("click", () => talks.postMessage({ to: talk, command: "next" }));
+setInterval(showTime, 500);

@@ -1,0 +1,184 @@
+// Moves through the talk.
+//
+// The talk is a list of beats. A beat asks one question, and has a few frames. A press of the key runs a move, which does
+// something in the shop and checks the result. Only then does the next frame appear, so its sentence is always true.
+// `beats/` has the moves and the pictures, and `script/` has the words.
+
+import { ask, freshKey } from "../api.js";
+import { t } from "../words.js";
+import { BEATS } from "./beats/index.js";
+import { PAGE, feed } from "./feed.js";
+import { Shop, Trouble } from "./shop.js";
+
+/**
+ * @typedef {{ id: string, question: string, options: string[], is_closed?: boolean, right?: number }} Poll
+ *
+ * @typedef {object} Visit one stay on a beat. It is plain data, so that it can outlast a reload.
+ * @property {number} at the beat's index
+ * @property {number} frame
+ * @property {object} facts what the moves have learned from the shop
+ * @property {Poll} [poll]
+ * @property {boolean} [usesStage] whether this visit may have left a poll, a fault or a waiting request in the shop
+ * @property {boolean} [isMoving]
+ * @property {string} [trouble] why the last move has failed
+ * @property {boolean} [isRetry]
+ */
+
+const CLEAR_MS = 10_000;
+
+export class Player {
+  /** @type {Visit} */
+  visit = { at: 0, frame: 0, facts: {} };
+  /** False if the shop wants a token that this tab does not have. */
+  mayPresent = true;
+  #shop;
+  /** All work runs in order. So a late request of one beat cannot arrive after the stage was cleared for the next. */
+  #queue = Promise.resolve();
+  #mustClear = false;
+
+  /** @param {() => void} redraw */
+  constructor(redraw) {
+    this.redraw = redraw;
+    this.#shop = new Shop(redraw);
+  }
+
+  get beat() {
+    return BEATS[this.visit.at];
+  }
+
+  get frame() {
+    return this.beat.frames[this.visit.frame];
+  }
+
+  /** Says what the key does now. */
+  get action() {
+    const { at, frame, isMoving, trouble, isRetry } = this.visit;
+    if (isMoving) return "wait";
+    if (!this.mayPresent && this.beat.moves.length) return "skip";
+    // A clicker has no key to skip with, so it must not get stuck on a beat.
+    if (trouble) return isRetry && !feed.isLost ? "skip" : "retry";
+    if (frame < this.beat.frames.length - 1) return "move";
+    return at < BEATS.length - 1 ? "continue" : "none";
+  }
+
+  /**
+   * Returns the index of the beat before or after this one. It leaves out a beat that needs more phones.
+   * @param {1 | -1} direction
+   */
+  neighbour(direction) {
+    const at = this.visit.at + direction;
+    return feed.audience.phones < (BEATS[at]?.phonesMin ?? 0) ? at + direction : at;
+  }
+
+  next() {
+    const { action, visit } = this;
+    if (action === "move") this.#move();
+    else if (action === "retry") {
+      this.#enter({ at: visit.at, frame: 0, facts: {}, isRetry: true });
+      this.#move();
+    } else if (action === "continue" && this.frame.options && this.mayPresent) {
+      // This beat has ended with a question. The next one keeps the poll, and answers it at once.
+      Object.assign(visit, { at: visit.at + 1, frame: 0, facts: {} });
+      this.#move();
+    } else if (action === "continue" || action === "skip") this.skip();
+  }
+
+  back() {
+    const { at, frame, isMoving, trouble } = this.visit;
+    this.open(frame || isMoving || trouble ? at : this.neighbour(-1));
+  }
+
+  skip() {
+    this.open(this.neighbour(1));
+  }
+
+  repeat() {
+    this.open(this.visit.at);
+  }
+
+  /** @param {number} at */
+  open(at) {
+    if (!BEATS[at]) return;
+    this.#enter({ at, frame: 0, facts: {} });
+    this.#askRoom();
+    this.redraw();
+  }
+
+  /** Finds out whether this tab may present, and sends what the shop has missed while it was away. */
+  async connect(mayPrompt = false) {
+    const { status } = await ask("GET", "/v1/presenter", { mayPrompt });
+    if (status) this.mayPresent = status !== 401;
+    this.#enqueue(() => this.#clear());
+    this.#offerPoll();
+    this.redraw();
+  }
+
+  /** @param {Visit} visit */
+  #enter(visit) {
+    const left = this.visit;
+    this.#shop.isLeft = true;
+    this.#shop = new Shop(this.redraw);
+    this.visit = visit;
+    this.#enqueue(() => {
+      this.#mustClear ||= Boolean(left.usesStage);
+      return this.#clear();
+    });
+  }
+
+  async #clear() {
+    if (this.#mustClear) this.#mustClear = !(await ask("DELETE", "/v1/stage", { mayPrompt: false, timeoutMs: CLEAR_MS })).ok;
+  }
+
+  /**
+   * Takes the stage for a visit, and sends its poll. A fault of another tab would change the result, so the stage is cleared first.
+   * @param {Visit} visit
+   * @param {Shop} shop
+   */
+  async #publish(visit, shop) {
+    if (!visit.usesStage) await shop.call("DELETE", "/v1/stage");
+    [visit.usesStage, this.#mustClear] = [true, false];
+    if (visit.poll) await shop.call("PUT", `/v1/poll?page=${PAGE}`, visit.poll);
+  }
+
+  #askRoom() {
+    const { line, poll = line, options } = this.frame;
+    if (!options) return;
+    this.visit.poll = { id: `talk-${freshKey()}`, question: poll, options };
+    this.#offerPoll();
+  }
+
+  /** If the shop does not take the poll, the next move says why. */
+  #offerPoll() {
+    const [visit, shop] = [this.visit, this.#shop];
+    if (visit.poll && this.mayPresent) this.#enqueue(() => this.#publish(visit, shop).catch(() => {}));
+  }
+
+  #move() {
+    const [visit, shop, move] = [this.visit, this.#shop, this.beat.moves[this.visit.frame]];
+    /** @param {number} right */
+    const reveal = async (right) => {
+      if (visit.poll) visit.poll.right = right;
+      await this.#publish(visit, shop);
+    };
+    if (visit.poll) visit.poll.is_closed = true;
+    visit.isMoving = true;
+    this.redraw();
+    this.#enqueue(async () => {
+      try {
+        if (move) await this.#publish(visit, shop).then(() => move(shop, visit.facts, reveal));
+        visit.frame++;
+        if (!shop.isLeft) this.#askRoom();
+      } catch (error) {
+        visit.trouble = error instanceof Trouble ? error.message : t("The page has failed.");
+        if (!(error instanceof Trouble)) throw error;
+      } finally {
+        visit.isMoving = false;
+      }
+    });
+  }
+
+  /** @param {() => Promise<void>} work */
+  #enqueue(work) {
+    this.#queue = this.#queue.then(work).finally(this.redraw).catch(reportError);
+  }
+}

@@ -1,0 +1,202 @@
+// The talk in English. `beats/index.js` explains the fields. A line has room for about 52 letters.
+
+const LATE_WRITE = ["Yes, it is refused", "No, the seat is sold twice"];
+
+/** @type {import("../beats/index.js").Script} */
+export default {
+  "opening": {
+    entry: "", question: "Who gets it, and who pays?", minutes: 0,
+    frames: [{
+      line: "On your own? The tour takes ten minutes.",
+      notes: "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. Nothing is acted: a real shop runs behind this page. Press → or Space to continue, and ← to go back.",
+    }],
+  },
+  "purchase": {
+    entry: "Start", question: "What happens when Ana clicks “Buy”?", minutes: 2,
+    frames: [{
+      line: "Three services share the work.", key: "Let Ana buy",
+      notes: "Checkout takes the order, inventory counts the seats, and billing charges the card. Each service runs several times, and we call each copy an instance. The instances of a service share one database. We do not use the gold locks yet.",
+    }, {
+      line: "With one buyer at a time, every shop works.",
+      notes: "Checkout asked inventory to hold a seat, and billing to charge the card. Then an audit compared all databases, and found one ticket and one charge. Most tests check only this case.",
+    }],
+  },
+  "guess": {
+    entry: "Add 99 buyers", question: "No lock. How many tickets will be sold?", minutes: 1,
+    frames: [{
+      line: "Make your guess.", poll: "100 buyers, 10 seats, no lock. How many tickets will be sold?", options: ["10 at most", "11 to 20", "Over 20"],
+      notes: "The code looks right. It reads how many seats are free. If there is one, it writes one less and gives out a ticket. Now 100 buyers run this code at the same moment.",
+    }],
+  },
+  "oversold": {
+    entry: "Send the buyers", question: "How many tickets were sold?", minutes: 2,
+    frames: [{
+      line: "100 buyers want 10 seats.", key: "Send the buyers",
+      notes: "These are 100 real purchases, all sent at the same moment. No artificial delay helps them to collide.",
+    }, {
+      line: "The shop sold more tickets than it has seats.", key: "Turn the lock on", meanwhile: "The same buyers come again.",
+      notes: "Each red figure has paid for a seat that another buyer also has. The result depends on which request is faster, so this is called a race condition. Next we add a lock: only its holder may read and write the seats.",
+    }, {
+      line: "Same code, but the lock makes buyers take turns.",
+      notes: "With the lock, each buyer waits until the one before has finished. Ten get a ticket, and the others are told “sold out”. But what exactly went wrong without the lock?",
+    }],
+  },
+  "race": {
+    entry: "Slow it down", question: "How can one seat be sold twice?", minutes: 3,
+    frames: [{
+      line: "One seat, two buyers, no lock.", key: "Let Ana read",
+      notes: "We send two real requests, and stop them inside inventory after each step. Time runs downward. The middle shows the database row that counts the free seats.",
+    }, {
+      line: "Ana sees a free seat.", key: "Let Ben read",
+      notes: "Ana's request has read that one seat is free, and remembers this number. It has not written anything yet.",
+    }, {
+      line: "Ben sees the same free seat.", key: "Let Ben buy",
+      notes: "A read changes nothing, so Ben reads the same number. Both requests now decide that they may buy.",
+    }, {
+      line: "Will the database stop Ana’s write?", key: "Run Ana’s write", options: LATE_WRITE,
+      notes: "Ben has bought the seat. What Ana has read is now out of date, and her request does not know that. The dashed box shows the statement that she is about to run.",
+    }, {
+      line: "Between a read and a write, the truth can change.",
+      notes: "Ana's statement did not check what she had read, so the database accepted it. The row says “0 free” and looks right, but there are two tickets. Her write has replaced Ben's: this is called a lost update.",
+    }],
+  },
+  "room": {
+    entry: "Your turn", question: "Can this room break it?", minutes: 3,
+    frames: [{
+      line: "There is one seat. Get your phones ready.", key: "Open the sale",
+      notes: "Now you are the buyers. Fingers are slower than programs, so each purchase waits two seconds between its read and its write. This part needs at least two phones.",
+    }, {
+      line: "No lock. Three, two, one: buy!", key: "Count the tickets",
+      notes: "Tap the button together. Each phone that reads before the first one has written will see a free seat.",
+    }, {
+      line: "You sold one seat more than once.", key: "Turn the lock on",
+      notes: "Hold up your phone if it is red: you all have the same seat. We try again with the same two seconds, and with the lock.",
+    }, {
+      line: "With the lock. Three, two, one: buy!", key: "Count the tickets",
+      notes: "Tap together again. This time the purchases wait in a queue.",
+    }, {
+      line: "With the lock, one seat has one buyer.",
+      notes: "The first purchase held the lock from its read to its write. Each later one read that no seat is free, and paid nothing.",
+    }],
+  },
+  "mutex": {
+    entry: "Try a mutex", question: "Does a mutex help?", minutes: 2,
+    frames: [{
+      line: "Will a mutex stop at 10 tickets?", key: "Send 100 buyers", options: ["Yes, 10 at most", "No, more than 10"],
+      notes: "A mutex is the lock that comes with your programming language. It lives in the memory of one instance. We put it around the read and the write, and send 100 buyers for 10 seats again.",
+    }, {
+      line: "Two instances have two mutexes.",
+      notes: "Each mutex lets one buyer in, so two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. All instances must share one lock: a distributed lock.",
+    }],
+  },
+  "statement": {
+    entry: "Ask the database", question: "Is one statement enough?", minutes: 2,
+    frames: [{
+      line: "No lock, but the write has a condition.", key: "Repeat the race",
+      notes: "We change only the write. It now tells the database: subtract one seat, but only if one is still free. Ana and Ben run in the same order as before.",
+    }, {
+      line: "Will the database stop Ana’s write now?", key: "Run Ana’s write", options: LATE_WRITE,
+      notes: "Again Ben has the seat, and what Ana has read is out of date. Look at the end of her statement.",
+    }, {
+      line: "If it fits into one statement, you need no lock.",
+      notes: "The database checks and subtracts in one step, so nothing can come between them. Such a write is called atomic. Prefer it whenever you can. A lock is for work that does not fit into one statement.",
+    }],
+  },
+  "double-click": {
+    entry: "Follow the money", question: "What if Ana clicks twice?", minutes: 2,
+    frames: [{
+      line: "16 buyers click twice. Does each pay once?", key: "Send the clicks", options: ["Yes, each pays once", "No, some pay twice"],
+      notes: "Both clicks of a buyer carry the same random number, the purchase key. Checkout reads whether it knows this key, and saves a new purchase only if it does not. The cards show what the bank has charged.",
+    }, {
+      line: "Both clicks read: “this purchase is new”.", key: "Turn the lock on",
+      notes: "On each red card, the second click read before the first had written. So two clicks became two purchases. Now checkout takes a lock on the purchase key first.",
+    }, {
+      line: "It is the same race, and the same lock stops it.",
+      notes: "The second click waits for the lock, and then finds the first purchase. Look for this pattern in your own code: read, decide, write.",
+    }],
+  },
+  "paused": {
+    entry: "Break the lock", question: "Is the lock enough?", minutes: 3,
+    frames: [{
+      line: "One seat, two buyers, and the lock.", key: "Send Ana and Ben",
+      notes: "If the holder of a lock crashes, the others must not wait for ever. So the holder keeps sending a sign of life, and the lock expires after a few seconds without one.",
+    }, {
+      line: "Ana holds the lock, and Ben waits.", key: "Pause Ana", meanwhile: "Ana is paused, and sends no sign of life…",
+      notes: "So far the lock works. But any process can be paused, for example by garbage collection or by a busy machine. From outside, a long pause looks like a crash.",
+    }, {
+      line: "Ana wakes up. Will anything stop her write?", key: "Run Ana’s write", options: LATE_WRITE,
+      notes: "Ana's lock has expired. Ben got the lock, and bought the seat. Ana's request continues exactly where it stopped, and believes that it still has the lock.",
+    }, {
+      line: "A lock can expire, and its holder does not notice.",
+      notes: "The seat is sold twice, although both buyers took the lock. Checking the lock just before the write would not help, because the pause can come after that check. Only the database can refuse the late write.",
+    }],
+  },
+  "token": {
+    entry: "Repair it", question: "What stops the late write?", minutes: 4,
+    frames: [{
+      line: "Each turn with the lock has a number.", key: "Pause Ana again", meanwhile: "Ana is paused until her lock expires…",
+      notes: "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row remembers the highest one that it has seen.",
+    }, {
+      line: "Will the database stop Ana’s write?", key: "Run Ana’s write", options: LATE_WRITE,
+      notes: "Ben has bought the seat, and his number is now in the row. Ana wakes up with her older number.",
+    }, {
+      line: "Her number is too old. It is called a fencing token.", key: "Swap the order", meanwhile: "Ana is paused until her lock expires…",
+      notes: "The database refuses a write whose token is older than that of the row. But what if Ana wakes up a little earlier, after Ben's read and before his write?",
+    }, {
+      line: "Ana wrote first. Will anything stop Ben’s write?", key: "Run Ben’s write", options: LATE_WRITE,
+      notes: "The row had not seen Ben's token yet, so it accepted Ana's write. Ben holds the lock and has the newest token. But now it is his read that is out of date.",
+    }, {
+      line: "The token stops one order, and the version the other.",
+      notes: "The row also has a version, which each write raises by one. Ben's write demands the version that he has read, so it is refused. The lock makes buyers take turns, and the check in the write covers a lock that was lost.",
+    }],
+  },
+  "leader": {
+    entry: "Look inside", question: "What if the lock’s leader is cut off?", minutes: 3,
+    frames: [{
+      line: "Three members keep the lock together.", key: "Let Ana buy",
+      notes: "If one server kept the lock, its crash would stop the shop. So three members keep it. They elect a leader. The leader writes each change into a list, the log, and the other two copy it.",
+    }, {
+      line: "We cut the leader off. Will Ben get a ticket?", key: "Cut the network", meanwhile: "Ben asks for the lock…", options: ["Yes, he gets one", "No, the shop stops"],
+      notes: "Ana has bought one of two seats, and all three logs have her turn with the lock. Now we cut the leader's connection to the other members, just when Ben wants the second seat.",
+    }, {
+      line: "The other two elect a leader. Ben has his ticket.", key: "Reconnect",
+      notes: "The old leader can still write into its own log, but one copy does not count. The other two are a majority, so they continue. There cannot be two majorities, so two leaders cannot both give out the lock.",
+    }, {
+      line: "In Raft, an entry counts once two of three have it.",
+      notes: "The old leader has dropped the entry that only it had, and has copied the new leader's log. That entry never counted, so no buyer has relied on it. This way to agree on one log is called Raft.",
+    }],
+  },
+  "lost-reply": {
+    entry: "Lose a reply", question: "What if the bank’s reply is lost?", minutes: 2,
+    frames: [{
+      line: "All locks are on. How often will Ana pay?", key: "Lose the reply", options: ["Once", "Twice"],
+      notes: "Ana clicks once. The bank charges her card, but its reply is lost, so billing must try again. Each call to the bank carries a number, the payment key. First, billing makes a new payment key for each call.",
+    }, {
+      line: "To the bank, a new key is a new payment.", key: "Keep the key",
+      notes: "Ana paid twice, although there was no race: one call came after the other. Without a reply, billing cannot know whether the first call worked. Only the bank knows that.",
+    }, {
+      line: "No lock helps here. Retry with the same payment key.",
+      notes: "The bank recognizes the payment key, and repeats its answer without a second charge. The purchase key does the same between Ana and the shop. The standard name for both is idempotency key.",
+    }],
+  },
+  "closing": {
+    entry: "Sum it up", question: "Three questions for every write", minutes: 1,
+    frames: [{
+      line: "Sell it once, charge it once.", key: "Try it yourself",
+      list: [
+        ["Does it fit into one statement?", "Put the condition into the statement."],
+        ["Can it be sent twice?", "Send the same key each time: an idempotency key."],
+        ["Does it need more than one system?", "Use a lock. Check its token, and that your read is still true."],
+      ],
+      notes: "Think of one write in your own service, and ask these three questions in this order. Often the first two are enough.",
+    }, {
+      question: "Where to go next", line: "The README leads to all three.",
+      list: [
+        ["Choose the order yourself", "“Explore”, at the top of this page, has all the switches."],
+        ["Fix a race in your own language", "The workshop has twelve labs and seven exercises."],
+        ["Test your own shop", "The load test sends concurrent buyers, and counts the tickets."],
+      ],
+      notes: "All that you have seen runs on one computer. To continue, run “cargo run -- lab 1”, or read docs/your-service.md.",
+    }],
+  },
+};

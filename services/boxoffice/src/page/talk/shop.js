@@ -1,0 +1,118 @@
+// The requests of one beat. When the presenter leaves the beat, its next request throws, and so its move ends.
+
+import { ask, freshKey, slug } from "../api.js";
+import { sleep } from "../view.js";
+import { t } from "../words.js";
+import { PAGE } from "./feed.js";
+
+/**
+ * @typedef {Record<"capacity" | "sold" | "oversold" | "charged" | "double_charged", number>} Counts
+ * @typedef {Counts & { event_id: string, verdict: string, purchases: { pending: number }, invariants: Record<string, { verdict: string }> }} Audit
+ */
+
+const REQUEST_MS = 20_000;
+const WAIT_MS = 45_000;
+const PAUSE_MS = 150;
+
+/** Something did not happen as the beat needs it. The slide shows the message in place of the lesson. */
+export class Trouble extends Error {
+  /** The name of the shop's error, if it has answered with one. */
+  slug = "";
+}
+
+/**
+ * Ends the move unless the shop has done what the next frame says.
+ * @param {unknown} isTrue
+ * @param {string} [otherwise] in English
+ * @returns {asserts isTrue}
+ */
+export function expect(isTrue, otherwise = "The shop did something else than this part of the talk describes.") {
+  if (!isTrue) throw new Trouble(t(otherwise));
+}
+
+export class Shop {
+  isLeft = false;
+
+  /** @param {() => void} redraw is called while a move waits, so that the picture follows the shop */
+  constructor(redraw) {
+    this.redraw = redraw;
+  }
+
+  /**
+   * Sends a request, and returns the body of its answer.
+   * @param {string} method
+   * @param {string} path
+   * @param {object} [body]
+   * @param {Record<string, string>} [headers]
+   * @returns {Promise<any>}
+   */
+  async call(method, path, body, headers) {
+    expect(!this.isLeft);
+    const answer = await ask(method, path, { body, headers, timeoutMs: REQUEST_MS, mayPrompt: false });
+    if (!answer.ok) throw Object.assign(new Trouble(answer.words), { slug: slug(answer) });
+    return answer.body;
+  }
+
+  /**
+   * Repeats `look` until it has a result.
+   * @template T
+   * @param {() => Promise<T | false | null | undefined>} look
+   * @returns {Promise<T>}
+   */
+  async until(look) {
+    for (const end = performance.now() + WAIT_MS; ; await sleep(PAUSE_MS)) {
+      const result = await look();
+      this.redraw();
+      if (result) return result;
+      expect(!this.isLeft && performance.now() < end, "The shop took too long, so the result is unknown.");
+    }
+  }
+
+  /**
+   * @param {number} capacity
+   * @param {string} [id]
+   */
+  async createEvent(capacity, id = `talk-${freshKey()}`) {
+    await this.call("POST", "/v1/events", { id, name: "Last Ticket", capacity, price: { amount_minor: 4900, currency: "EUR" } });
+    return id;
+  }
+
+  /**
+   * Buys one ticket, and waits until the purchase has ended.
+   * @param {string} buyer
+   * @param {string} eventId
+   * @param {Record<string, string>} headers
+   * @returns {Promise<{ timings: { total_ms: number } }>}
+   */
+  async buy(buyer, eventId, headers, card = "card_ok") {
+    const order = { buyer, items: [{ event_id: eventId, quantity: 1 }], card };
+    let purchase = await this.call("POST", "/v1/purchases", order, { "idempotency-key": freshKey(), ...headers });
+    await this.until(async () => {
+      if (purchase.status === "pending") purchase = await this.call("GET", `/v1/purchases/${purchase.id}`);
+      return purchase.status !== "pending";
+    });
+    expect(purchase.status === "completed");
+    return purchase;
+  }
+
+  /**
+   * Returns the audit of an event, as soon as nothing in it is unknown.
+   * @param {string} eventId
+   */
+  audit(eventId) {
+    return this.until(async () => {
+      /** @type {Audit} */
+      const audit = await this.call("GET", `/v1/audit/${eventId}?wait=1s`);
+      return !audit.purchases.pending && Object.values(audit.invariants).every(({ verdict }) => verdict !== "unknown") && audit;
+    });
+  }
+
+  /**
+   * Sets a fault, which ends with the beat or with this tab.
+   * @param {string} point
+   * @param {{ effect: string, scope?: string }} rule
+   */
+  arm(point, rule) {
+    return this.call("PUT", `/v1/faults/${point}?page=${PAGE}`, rule);
+  }
+}

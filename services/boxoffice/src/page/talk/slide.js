@@ -1,0 +1,87 @@
+// Shows where the player is: the question above, the picture in the middle, and one sentence and the key below.
+
+import { make, say } from "../dom.js";
+import { drawSmallMap } from "../pictures/map.js";
+import { enable, fill, find } from "../view.js";
+import { t } from "../words.js";
+import { BEATS } from "./beats/index.js";
+import { feed } from "./feed.js";
+
+/** @typedef {import("./player.js").Player} Player */
+
+/**
+ * Returns the state of the slide, and the sentence under its picture.
+ * @param {Player} player
+ */
+function lineOf({ visit, frame, beat, mayPresent }) {
+  if (!mayPresent && (beat.moves.length || !visit.at)) {
+    return ["locked", t("To run the talk, open the link “for the presenter” that the shop has printed at its start.")];
+  }
+  if (visit.isMoving) return ["moving", frame.meanwhile ?? frame.line];
+  if (feed.isLost) return ["trouble", t("No answer. Is the shop still running?")];
+  return visit.trouble ? ["trouble", visit.trouble] : ["ready", frame.line];
+}
+
+/** @param {Player} player */
+function keyOf(player) {
+  const { action, frame } = player;
+  if (action === "move") return frame.key ?? "";
+  if (action === "continue") return BEATS[player.neighbour(1)].entry;
+  return { wait: t("Running…"), retry: t("Try again"), skip: t("Skip this part"), none: "" }[action];
+}
+
+/**
+ * Returns the room's answers, or the small map if there are none to show.
+ * @param {Player} player
+ * @returns {Element[]}
+ */
+function cornerOf({ visit: { poll }, beat }) {
+  const { phones, poll: answers } = feed.audience;
+  /** @type {(count: number, all: number, words: string) => Element[]} */
+  const share = (count, all, words) => [make("p", {}, make("b", {}, t("{0} of {1}", count, all))), make("p", {}, words)];
+  if (poll && answers?.id === poll.id) {
+    const { answered, tally } = answers;
+    if (tally && answered && poll.right !== undefined) return share(tally[poll.right], answered, t("guessed right"));
+    if (!poll.is_closed && phones) return share(answered, Math.max(phones, answered), t("have answered"));
+  }
+  return beat.place ? [drawSmallMap(beat.place)] : [];
+}
+
+/**
+ * Draws the slide, and returns what the window with the notes needs.
+ * @param {Player} player
+ */
+export function drawSlide(player) {
+  const { visit, beat, frame, action } = player;
+  const [[state, line], key] = [lineOf(player), keyOf(player)];
+  const { notes } = frame;
+  document.body.classList.toggle("night", Boolean(beat.isDark));
+  Object.assign(find("#slide").dataset, { beat: beat.id, frame: visit.frame, state });
+  say(find("#question"), frame.question ?? beat.question);
+  fill(find("#corner"), cornerOf(player));
+  fill(find("#picture"), [beat.draw(visit.facts, frame)]);
+  say(find("#line"), line);
+  say(find("#key span"), key);
+  enable(find("#key"), action !== "wait");
+  find("#key").hidden = !key;
+  find("#sign-in").hidden = state !== "locked";
+  say(find("#explanation"), notes);
+  fill(find("#beats"), BEATS.map(({ id, question }) => make("a", { "href": `#${id}`, "title": question, "aria-current": id === beat.id && "step" })));
+
+  const { phones, poll } = feed.audience;
+  const minutesUntil = (/** @type {number} */ end) => BEATS.slice(0, end).reduce((sum, { minutes }) => sum + minutes, 0);
+  const then = BEATS[player.neighbour(1)];
+  return {
+    texts: {
+      "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame + 1, beat.frames.length),
+      "#question": beat.question,
+      "#say": notes,
+      "#line": line,
+      "#key span": key,
+      "#then": then ? t("Then: {0}", then.question) : "",
+      "#room": poll ? t("Phones: {0} · answers: {1}", phones, poll.answered) : t("Phones: {0}", phones),
+    },
+    picture: new XMLSerializer().serializeToString(find("#picture").children[0]),
+    minutes: { from: minutesUntil(visit.at), to: minutesUntil(visit.at + 1), all: minutesUntil(BEATS.length) },
+  };
+}

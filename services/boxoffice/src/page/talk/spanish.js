@@ -1,0 +1,97 @@
+// The Spanish words of the talk's controls, and of the pictures that only the talk uses. `script/es.js` has the beats.
+
+/** @type {Record<string, string>} */
+export default {
+  // controls
+  "Menu": "Menú",
+  "Explanation": "Explicación",
+  "Presenter's notes": "Notas para presentar",
+  "Full screen": "Pantalla completa",
+  "Explore": "Explorar",
+  "Parts of the talk": "Partes de la charla",
+  "Enter the token": "Escribir el token",
+  "Running…": "En marcha…",
+  "Try again": "Reintentar",
+  "Skip this part": "Saltar esta parte",
+  "{0} of {1}": "{0} de {1}",
+  "have answered": "respondieron",
+  "guessed right": "acertaron",
+
+  // trouble
+  "To run the talk, open the link “for the presenter” that the shop has printed at its start.":
+    "Para dar la charla, abre el enlace del presentador que la tienda mostró al arrancar.",
+  "The page has failed.": "La página falló.",
+  "The shop did something else than this part of the talk describes.": "La tienda hizo algo distinto de lo que describe esta parte de la charla.",
+  "The shop took too long, so the result is unknown.": "La tienda tardó demasiado, así que no se conoce el resultado.",
+  "The race did no harm this time. It depends on timing, and that is why tests miss it.":
+    "Esta vez la carrera no hizo daño. Depende del momento, y por eso las pruebas no la ven.",
+  "Some buyers or records are without an answer, so the result is unknown.": "Faltan respuestas o registros, así que no se conoce el resultado.",
+  "No phone has bought the seat yet.": "Ningún teléfono ha comprado aún el asiento.",
+  "Only one phone was fast enough. Count down, and tap together.": "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
+  "The two requests are not waiting any more. They wait five minutes at most.": "Las dos peticiones ya no esperan. Esperan cinco minutos como máximo.",
+  "This part needs a lock cluster of three members.": "Esta parte necesita un clúster de bloqueo de tres miembros.",
+  "The old leader is not cut off any more.": "El líder anterior ya no está aislado.",
+
+  // the notes
+  "Open the talk in another window.": "Abre la charla en otra ventana.",
+  "Say": "Di",
+  "On the screen": "En la pantalla",
+  "← repeats or goes back. S skips.": "← repite o vuelve. S salta.",
+  "Part {0} of {1} · picture {2} of {3}": "Parte {0} de {1} · imagen {2} de {3}",
+  "Then: {0}": "Después: {0}",
+  "Phones: {0}": "Teléfonos: {0}",
+  "Phones: {0} · answers: {1}": "Teléfonos: {0} · respuestas: {1}",
+  "On time": "A tiempo",
+  "{0} min late": "{0} min tarde",
+  "{0} min early": "{0} min antes",
+  "of {0}:00": "de {0}:00",
+
+  // the lobby
+  "One seat. Two buyers. The same instant.": "Un asiento. Dos personas. El mismo instante.",
+  "Buy!": "¡Comprar!",
+  "Play along": "Participa",
+  "{0} joined": "{0} en la sala",
+
+  // the map
+  "Checkout": "Caja",
+  "Inventory": "Inventario",
+  "Billing": "Cobros",
+  "Bank": "Banco",
+  "takes the order": "recibe el pedido",
+  "counts the seats": "cuenta los asientos",
+  "charges the card": "carga la tarjeta",
+  "orders": "pedidos",
+  "seats": "asientos",
+  "payments": "pagos",
+  "instance {0}": "instancia {0}",
+  "{0} more": "{0} más",
+  "One lock cluster with {0} members.": "Un clúster de bloqueo con {0} miembros.",
+  "Here, all parts run in one process.": "Aquí todo corre en un solo proceso.",
+  "They run inside the services.": "Corren dentro de los servicios.",
+  "Buy": "Comprar",
+  "Hold a seat": "Reservar",
+  "Charge the card": "Cobrar",
+  "Replay of a real purchase": "Repetición de una compra real",
+  "It took {0} ms": "Tardó {0} ms",
+  "{0} ticket": "{0} boleto",
+  "{0} charge": "{0} cargo",
+
+  // the crowd
+  "{0} buyers, all at once": "{0} compradores a la vez",
+  "{0} seats": "{0} asientos",
+  "With a mutex": "Con un mutex",
+  "Instances of inventory: {0}": "Instancias de inventario: {0}",
+  "its own mutex": "su propio mutex",
+  "Both let a buyer in at the same time": "Ambas dejan pasar a alguien a la vez",
+
+  // the lost reply
+  "A new key for each call": "Una clave nueva cada vez",
+  "The same key again": "La misma clave otra vez",
+  "Ana pays twice": "Ana paga dos veces",
+  "Ana pays once": "Ana paga una vez",
+  "Billing, with its lock": "Cobros, con su bloqueo",
+  "“Charge Ana’s card”": "«Cobra a Ana»",
+  "payment key {0}": "clave de pago {0}",
+  "reply lost": "respuesta perdida",
+  "tries again": "lo reintenta",
+};
