@@ -1,0 +1,103 @@
+// The page for the phones in the room. It reads the shop, and shows one thing at a time.
+//
+// That is the newest of three: the poll, the vote on a scene, and the sale to the room. What was replaced once does not come
+// back. All times are the shop's, so a phone's own clock may be wrong.
+//
+// benchmarks/phones makes the same requests at the same intervals. Change both together.
+
+import { say } from "../dom.js";
+import { find, whileShown } from "../view.js";
+import { t, translate } from "../words.js";
+import { fromPoll, fromScene, sendAnswer } from "./answers.js";
+import { PHONE, read, recall, remember } from "./device.js";
+import { Purchase } from "./purchase.js";
+import { showQuestion } from "./question.js";
+import { showSale } from "./sale.js";
+import { showScreen, sign } from "./screen.js";
+
+const POLL_EVERY_MS = 1000;
+const OTHERS_EVERY_MS = 2000;
+
+let phones = 0;
+/** @type {import("./answers.js").Question | undefined} */
+let poll;
+/** @type {import("./answers.js").Question | undefined} */
+let vote;
+/** @type {{ room: import("./sale.js").Room, purchase: Purchase, since: number } | undefined} */
+let sale;
+/** @type {{ audience?: string, room?: string }} Why the last reading has failed: empty if it has not, missing before the first. */
+const failures = {};
+
+/**
+ * Moves a stored time forward, and returns it.
+ * @param {"newest shown" | "stage cleared"} name
+ * @param {number} [time]
+ * @returns {number}
+ */
+function advance(name, time = 0) {
+  if (time > (recall(name) ?? 0)) remember(name, time);
+  return recall(name) ?? 0;
+}
+
+/** @type {<T extends { since: number }>(thing: T | undefined) => T | undefined} */
+const unlessReplaced = (thing) => (thing && thing.since >= advance("newest shown") ? thing : undefined);
+
+const currentQuestion = () => unlessReplaced(poll) ?? unlessReplaced(vote);
+
+async function readAudience() {
+  const { ok, body, words } = await read(`/v1/audience?phone=${PHONE}`);
+  failures.audience = words;
+  if (!ok) return show();
+  phones = body.phones;
+  poll = body.poll ? fromPoll(body.poll) : undefined;
+  show();
+  const question = currentQuestion();
+  if (question) sendAnswer(question, show);
+}
+
+async function readScene() {
+  const { ok, body } = await read("/v1/scene");
+  // The scenes of the talk have no vote, because they answer its polls.
+  if (ok) vote = body.scene?.has_vote ? fromScene(body.scene) : undefined;
+  show();
+}
+
+async function readRoom() {
+  const { ok, body: room, words } = await read("/v1/room");
+  failures.room = words;
+  if (!ok) return show();
+  // A front door that restarts forgets that the stage was cleared.
+  const clearedAt = advance("stage cleared", Date.parse(room.cleared_at));
+  const since = Date.parse(room.event?.created_at);
+  if (room.event && since >= clearedAt) {
+    const purchase = sale && sale.room.event.id === room.event.id ? sale.purchase : new Purchase(room.event.id, show, readRoom);
+    sale = { room, purchase, since };
+  } else sale = undefined;
+  await unlessReplaced(sale)?.purchase.refresh();
+  show();
+}
+
+function show() {
+  if (failures.audience === undefined) return;
+  for (const thing of [poll, vote, sale]) advance("newest shown", thing?.since);
+  const [asked, offered] = [currentQuestion(), unlessReplaced(sale)];
+  // A question needs only the front door.
+  const failure = failures.audience || (!asked && (failures.room || offered?.purchase.failure)) || "";
+  say(find("#notice"), failure);
+  if (asked) showQuestion(asked, show);
+  else if (offered) showSale(offered.room, offered.purchase, !failure);
+  else if (failures.room !== undefined) showLobby();
+}
+
+function showLobby() {
+  say(find("#lobby h1"), t(failures.audience ? "Connecting…" : "You have joined"));
+  say(find("#phones"), failures.audience ? "" : t("Phones in the room: {0}", phones));
+  showScreen("lobby");
+}
+
+translate();
+find("#lobby .emblem").append(sign("ticket"));
+// Separate loops, so that a slow inventory delays no question.
+whileShown(document.body, POLL_EVERY_MS, readAudience);
+whileShown(document.body, OTHERS_EVERY_MS, readScene);
+whileShown(document.body, OTHERS_EVERY_MS, readRoom);
