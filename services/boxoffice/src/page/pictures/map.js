@@ -1,4 +1,4 @@
-// The map of the shop: its three services, their instances, and where the members of the lock cluster run.
+// The map of the shop: its three services, their instances, and where the nodes of the lock cluster run.
 // A small copy in the corner of a slide says which part the slide is about.
 
 import { t } from "../words.js";
@@ -27,6 +27,7 @@ export function drawMap(topology, bought) {
   return picture(SERVICES.map(({ title, task }) => `${t(title)} ${t(task)}.`).join(" "), [
     ...SERVICES.map((service) => drawService(service, instancesOf(service.name))),
     topology && drawCluster(hosts, isEmbedded),
+    text(64, 152, "t24 bold", t("One buyer, no lock")),
     icon("ana", 116, 384, 1.9),
     text(116, 422, "t28 bold middle ana", "Ana"),
     icon("card", 1160, 350, 1.05, "soft"),
@@ -49,7 +50,7 @@ const drawService = ({ title, task, rows, x }, instances) => moved(x, TOP,
   text(WIDTH / 2, 149, "t24 bold middle", t(rows)));
 
 /**
- * A member is drawn inside an instance only if it runs there.
+ * A node is drawn inside an instance only if it runs there.
  * @param {(string | undefined)[]} hosts
  * @param {boolean} isEmbedded
  */
@@ -61,7 +62,7 @@ function drawCluster(hosts, isEmbedded) {
   return group("",
     line(`M${left} ${top}V536q0 22 22 22H${right - 22}q22 0 22-22V${top}M${middle} ${top}V558`, "thick gold"),
     ...places.map((x) => icon("member", x, isEmbedded ? top : 558, isEmbedded ? 1.2 : 1)),
-    text(640, 614, "cluster t24 middle ochre", `${t("One lock cluster with {0} members.", hosts.length)} ${where}`));
+    text(640, 614, "cluster t24 middle ochre", `${t("One lock cluster with {0} nodes.", hosts.length)} ${where}`));
 }
 
 /**

@@ -35,7 +35,7 @@ export function drawRetry(kind, payment) {
   }, () => [
     line(`M${BILLING} 40V356`, "thin edge"),
     icon("member", BILLING, 32, 0.85),
-    text(BILLING + 32, 41, "t24 bold", t("Billing, with its lock")),
+    text(BILLING + 32, 41, "t24 bold", t("Billing, locks on")),
     icon("card", BANK + 36, 32, 0.45, "soft"),
     text(BANK + 70, 41, "t24 bold", t("Bank")),
     call(120, t("“Charge Ana’s card”"), "A", charges[0], "soft"),

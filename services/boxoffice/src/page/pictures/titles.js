@@ -23,7 +23,7 @@ export function drawLobby(shop, phones) {
     moved(invites ? 434 : 640, 0,
       shape("path", { d: "M-44 216h88l126 346H-170z", class: "well dim" }), shape("ellipse", { cy: 562, rx: 170, ry: 30, class: "edge" }),
       icon("seat", 0, 568, 2.6), buyer("ana", -292, "Ana"), buyer("ben", 292, "Ben")),
-    invites && moved(856, 140, drawInvitation(shop, phones)),
+    invites ? moved(856, 140, drawInvitation(shop, phones)) : text(1216, 176, "t20 end soft", t("Phones can play along: see docs/demo.md")),
   ]);
 }
 

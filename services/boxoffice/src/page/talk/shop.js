@@ -7,7 +7,7 @@ import { PAGE } from "./feed.js";
 
 /**
  * @typedef {Record<"capacity" | "sold" | "oversold" | "charged" | "double_charged", number>} Counts
- * @typedef {Counts & { event_id: string, verdict: string, purchases: { pending: number }, invariants: Record<string, { verdict: string }> }} Audit
+ * @typedef {Counts & { verdict: string, purchases: Record<string, number>, invariants: Record<string, { verdict: string }> }} Audit
  */
 
 const REQUEST_MS = 20_000;

@@ -29,7 +29,7 @@ export default {
   "No phone has bought the seat yet.": "Ningún teléfono ha comprado aún el asiento.",
   "Only one phone was fast enough. Count down, and tap together.": "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
   "The two requests are not waiting any more. They wait five minutes at most.": "Las dos peticiones ya no esperan. Esperan cinco minutos como máximo.",
-  "This part needs a lock cluster of three members.": "Esta parte necesita un clúster de bloqueo de tres miembros.",
+  "This part needs a lock cluster of three nodes.": "Esta parte necesita un clúster de bloqueo de tres nodos.",
   "The old leader is not cut off any more.": "El líder anterior ya no está aislado.",
 
   // the notes
@@ -49,6 +49,7 @@ export default {
   // the lobby
   "One seat. Two buyers. The same instant.": "Un asiento. Dos personas. El mismo instante.",
   "Buy!": "¡Comprar!",
+  "Phones can play along: see docs/demo.md": "Para usar teléfonos, lee docs/demo.md",
   "Play along": "Participa",
   "{0} joined": "{0} en la sala",
 
@@ -65,9 +66,10 @@ export default {
   "payments": "pagos",
   "instance {0}": "instancia {0}",
   "{0} more": "{0} más",
-  "One lock cluster with {0} members.": "Un clúster de bloqueo con {0} miembros.",
+  "One lock cluster with {0} nodes.": "Un clúster de bloqueo con {0} nodos.",
   "Here, all parts run in one process.": "Aquí todo corre en un solo proceso.",
   "They run inside the services.": "Corren dentro de los servicios.",
+  "One buyer, no lock": "Ana sola, sin bloqueo",
   "Buy": "Comprar",
   "Hold a seat": "Reservar",
   "Charge the card": "Cobrar",
@@ -89,7 +91,7 @@ export default {
   "The same key again": "La misma clave otra vez",
   "Ana pays twice": "Ana paga dos veces",
   "Ana pays once": "Ana paga una vez",
-  "Billing, with its lock": "Cobros, con su bloqueo",
+  "Billing, locks on": "Cobros, con bloqueos",
   "“Charge Ana’s card”": "«Cobra a Ana»",
   "payment key {0}": "clave de pago {0}",
   "reply lost": "respuesta perdida",

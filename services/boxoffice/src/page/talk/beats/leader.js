@@ -7,7 +7,7 @@ import { expect } from "../shop.js";
 /**
  * @typedef {import("../shop.js").Shop} Shop
  * @typedef {NonNullable<Parameters<typeof drawRaft>[0]>} View
- * @typedef {{ view?: View, eventId?: string, cut?: number }} Facts `cut` is the member that was cut off
+ * @typedef {{ view?: View, eventId?: string, cut?: number }} Facts `cut` is the node that was cut off
  */
 
 /** The purchases take only the lock of the event, so that all their entries fit into the picture. */
@@ -30,7 +30,7 @@ export const leader = {
   place: "cluster",
   moves: [
     async (shop, facts) => {
-      expect((await shop.call("GET", "/v1/topology")).cluster.voters === 3, "This part needs a lock cluster of three members.");
+      expect((await shop.call("GET", "/v1/topology")).cluster.voters === 3, "This part needs a lock cluster of three nodes.");
       watch = new LogWatch();
       const eventId = (facts.eventId = await shop.createEvent(2));
       await watch.during(eventId, "Ana", () => shop.buy("Ana", eventId, ONE_LOCK));

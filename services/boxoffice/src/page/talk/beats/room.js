@@ -9,7 +9,7 @@ import { expect } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
- * @typedef {{ eventId?: string, sold?: number, look?: "good" | "bad" }} Side
+ * @typedef {{ eventId?: string, sold?: number, soldOut?: number, look?: "good" | "bad" }} Side
  */
 
 /** @type {(shop: Shop, strategy: string) => Promise<Side>} The front door takes the strategy from the event's id. */
@@ -26,13 +26,12 @@ async function count(shop, side) {
   expect(side?.eventId);
   const audit = await shop.audit(side.eventId);
   expect(audit.sold, "No phone has bought the seat yet.");
-  Object.assign(side, { sold: audit.sold, look: audit.verdict === "pass" ? "good" : "bad" });
+  Object.assign(side, { sold: audit.sold, soldOut: audit.purchases.sold_out, look: audit.verdict === "pass" ? "good" : "bad" });
   return audit;
 }
 
-/** @type {(title: string, isSafe: boolean, side?: Side) => SVGElement} */
-const hall = (title, isSafe, { eventId, sold, look } = {}) =>
-  drawHall({ title, isSafe, eventId, sold, look: look ?? "", capacity: 1, sales: feed.salesOf(eventId) });
+/** @type {(title: string, side?: Side) => SVGElement} */
+const hall = (title, side) => drawHall({ ...side, title, capacity: 1, sales: feed.salesOf(side?.eventId) });
 
 /** @type {import("./index.js").Play<{ weak?: Side, safe?: Side }>} */
 export const room = {
@@ -41,8 +40,8 @@ export const room = {
   moves: [
     async (shop, facts) => { facts.weak = await open(shop, "none"); },
     async (shop, { weak }) => expect((await count(shop, weak)).oversold, "Only one phone was fast enough. Count down, and tap together."),
-    async (shop, facts) => { facts.safe = await open(shop, "raft"); },
+    async (shop, facts) => { facts.safe = await open(shop, "raft-unfenced"); },
     async (shop, { safe }) => expect((await count(shop, safe)).verdict === "pass"),
   ],
-  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), false, weak), hall(t("With the lock"), true, safe)),
+  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
 };

@@ -16,7 +16,9 @@ import { expect } from "../shop.js";
  * @typedef {{ weak?: Side, safe?: Side }} Facts
  */
 
-const SALE = { capacity: 10, buyers: 100 };
+/** Only the lock differs between two halves. The strategy `raft` would also change the write, which comes later in the talk. */
+const LOCK_ALONE = "raft-unfenced";
+const SALE = { capacity: 10, buyers: 100, charge_strategy: "none" };
 /** There is a seat for every click, so that "sold out" prevents no charge. */
 const CLICKS = { strategy: "raft", buyers: 16, clicks: 2, capacity: 32 };
 const NO_RACE = "The race did no harm this time. It depends on timing, and that is why tests miss it.";
@@ -51,9 +53,9 @@ async function clickTwice(shop, side, strategy) {
   return result;
 }
 
-/** @type {(title: string, isSafe: boolean, side?: Side) => SVGElement} */
-const hall = (title, isSafe, { eventId, result } = {}) => drawHall({
-  title, isSafe, eventId, capacity: SALE.capacity, sales: feed.salesOf(eventId), sold: result?.sold, soldOut: result?.sold_out, look: lookOf(result),
+/** @type {(title: string, side?: Side) => SVGElement} */
+const hall = (title, { eventId, result } = {}) => drawHall({
+  title, eventId, capacity: SALE.capacity, sales: feed.salesOf(eventId), sold: result?.sold, soldOut: result?.sold_out, look: lookOf(result),
 });
 
 /** @type {(title: string, side?: Side) => SVGElement} */
@@ -72,9 +74,9 @@ export const oversold = {
       await reveal([10, 20, Infinity].findIndex((most) => sold <= most));
       expect(sold > SALE.capacity, NO_RACE);
     },
-    async (shop, facts) => expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: "raft" })) === "good"),
+    async (shop, facts) => expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })) === "good"),
   ],
-  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), false, weak), hall(t("With the lock"), true, safe)),
+  draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
 };
 
 /** @type {import("./index.js").Play<Facts>} */
@@ -89,7 +91,7 @@ export const mutex = {
   ],
   draw: ({ weak }) => {
     const instances = feed.topology?.services.find(({ name }) => name === "inventory")?.instances.length ?? 0;
-    return drawPair(drawMutexes(instances, Boolean(weak?.result?.oversold)), hall(t("With a mutex"), false, weak));
+    return drawPair(drawMutexes(instances, Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak));
   },
 };
 
@@ -102,7 +104,7 @@ export const doubleClick = {
       await reveal(twice ? 1 : 0);
       expect(twice, NO_RACE);
     },
-    async (shop, facts) => expect(lookOf(await clickTwice(shop, (facts.safe = {}), "raft")) === "good"),
+    async (shop, facts) => expect(lookOf(await clickTwice(shop, (facts.safe = {}), LOCK_ALONE)) === "good"),
   ],
   draw: ({ weak, safe }) => drawPair(cards(t("Without the lock"), weak), cards(t("With the lock"), safe)),
 };

@@ -35,7 +35,7 @@ export default {
       notes: "These are 100 real purchases, all sent at the same moment. No artificial delay helps them to collide.",
     }, {
       line: "The shop sold more tickets than it has seats.", key: "Turn the lock on", meanwhile: "The same buyers come again.",
-      notes: "Each red figure has paid for a seat that another buyer also has. The result depends on which request is faster, so this is called a race condition. Next we add a lock: only its holder may read and write the seats.",
+      notes: "Each red figure has paid for a seat that another buyer also has, while other seats may stay empty. The result depends on which request is faster, so this is called a race condition. Next we add a lock: only its holder may read and write the seats.",
     }, {
       line: "Same code, but the lock makes buyers take turns.",
       notes: "With the lock, each buyer waits until the one before has finished. Ten get a ticket, and the others are told “sold out”. But what exactly went wrong without the lock?",
@@ -48,7 +48,7 @@ export default {
       notes: "We send two real requests, and stop them inside inventory after each step. Time runs downward. The middle shows the database row that counts the free seats.",
     }, {
       line: "Ana sees a free seat.", key: "Let Ben read",
-      notes: "Ana's request has read that one seat is free, and remembers this number. It has not written anything yet.",
+      notes: "Ana's request has read that one seat is free, and renodes this number. It has not written anything yet.",
     }, {
       line: "Ben sees the same free seat.", key: "Let Ben buy",
       notes: "A read changes nothing, so Ben reads the same number. Both requests now decide that they may buy.",
@@ -105,7 +105,8 @@ export default {
   "double-click": {
     entry: "Follow the money", question: "What if Ana clicks twice?", minutes: 2,
     frames: [{
-      line: "16 buyers click twice. Does each pay once?", key: "Send the clicks", options: ["Yes, each pays once", "No, some pay twice"],
+      line: "16 buyers click twice. Does each pay once?", key: "Send the clicks",
+      poll: "No lock. 16 buyers click twice. Does each pay once?", options: ["Yes, each pays once", "No, some pay twice"],
       notes: "Both clicks of a buyer carry the same random number, the purchase key. Checkout reads whether it knows this key, and saves a new purchase only if it does not. The cards show what the bank has charged.",
     }, {
       line: "Both clicks read: “this purchase is new”.", key: "Turn the lock on",
@@ -135,7 +136,7 @@ export default {
     entry: "Repair it", question: "What stops the late write?", minutes: 4,
     frames: [{
       line: "Each turn with the lock has a number.", key: "Pause Ana again", meanwhile: "Ana is paused until her lock expires…",
-      notes: "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row remembers the highest one that it has seen.",
+      notes: "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row renodes the highest one that it has seen.",
     }, {
       line: "Will the database stop Ana’s write?", key: "Run Ana’s write", options: LATE_WRITE,
       notes: "Ben has bought the seat, and his number is now in the row. Ana wakes up with her older number.",
@@ -153,11 +154,11 @@ export default {
   "leader": {
     entry: "Look inside", question: "What if the lock’s leader is cut off?", minutes: 3,
     frames: [{
-      line: "Three members keep the lock together.", key: "Let Ana buy",
-      notes: "If one server kept the lock, its crash would stop the shop. So three members keep it. They elect a leader. The leader writes each change into a list, the log, and the other two copy it.",
+      line: "Three nodes keep the lock together.", key: "Let Ana buy",
+      notes: "If one server kept the lock, its crash would stop the shop. So three nodes keep it. They elect a leader. The leader writes each change into a list, the log, and the other two copy it.",
     }, {
       line: "We cut the leader off. Will Ben get a ticket?", key: "Cut the network", meanwhile: "Ben asks for the lock…", options: ["Yes, he gets one", "No, the shop stops"],
-      notes: "Ana has bought one of two seats, and all three logs have her turn with the lock. Now we cut the leader's connection to the other members, just when Ben wants the second seat.",
+      notes: "Ana has bought one of two seats, and all three logs have her turn with the lock. Now we cut the leader's connection to the other nodes, just when Ben wants the second seat.",
     }, {
       line: "The other two elect a leader. Ben has his ticket.", key: "Reconnect",
       notes: "The old leader can still write into its own log, but one copy does not count. The other two are a majority, so they continue. There cannot be two majorities, so two leaders cannot both give out the lock.",
@@ -169,7 +170,8 @@ export default {
   "lost-reply": {
     entry: "Lose a reply", question: "What if the bank’s reply is lost?", minutes: 2,
     frames: [{
-      line: "All locks are on. How often will Ana pay?", key: "Lose the reply", options: ["Once", "Twice"],
+      line: "All locks are on. How often will Ana pay?", key: "Lose the reply",
+      poll: "The bank’s reply is lost. The shop tries again with a new payment key. How often will Ana pay?", options: ["Once", "Twice"],
       notes: "Ana clicks once. The bank charges her card, but its reply is lost, so billing must try again. Each call to the bank carries a number, the payment key. First, billing makes a new payment key for each call.",
     }, {
       line: "To the bank, a new key is a new payment.", key: "Keep the key",

@@ -35,7 +35,7 @@ export default {
       notes: "Son 100 compras reales, enviadas todas al mismo tiempo. Ningún retraso artificial las ayuda a chocar.",
     }, {
       line: "La tienda vendió más boletos que asientos.", key: "Activar el bloqueo", meanwhile: "Vuelven los mismos compradores.",
-      notes: "Cada figura roja pagó por un asiento que también tiene otra persona. El resultado depende de qué petición es más rápida, y por eso se llama condición de carrera. Ahora añadimos un bloqueo: solo su dueño puede leer y escribir los asientos.",
+      notes: "Cada figura roja pagó por un asiento que también tiene otra persona, y otros asientos pueden quedar vacíos. El resultado depende de qué petición es más rápida, y por eso se llama condición de carrera. Ahora añadimos un bloqueo: solo su dueño puede leer y escribir los asientos.",
     }, {
       line: "El mismo código, pero el bloqueo impone turnos.",
       notes: "Con el bloqueo, cada comprador espera a que termine el anterior. Diez reciben un boleto, y a los demás se les dice «agotado». Pero ¿qué salió mal exactamente sin el bloqueo?",
@@ -105,7 +105,8 @@ export default {
   "double-click": {
     entry: "Seguir el dinero", question: "¿Y si Ana hace doble clic?", minutes: 2,
     frames: [{
-      line: "16 personas hacen doble clic. ¿Pagan una sola vez?", key: "Enviar los clics", options: ["Sí, todas pagan una vez", "No, algunas pagan dos"],
+      line: "16 personas hacen doble clic. ¿Pagan una sola vez?", key: "Enviar los clics",
+      poll: "Sin bloqueo, 16 personas hacen doble clic. ¿Pagan una sola vez?", options: ["Sí, todas pagan una vez", "No, algunas pagan dos"],
       notes: "Los dos clics de una persona llevan el mismo número aleatorio: la clave de compra. Caja lee si ya conoce esa clave, y solo si no la conoce guarda una compra nueva. Las tarjetas muestran lo que cobró el banco.",
     }, {
       line: "Los dos clics leen: «esta compra es nueva».", key: "Activar el bloqueo",
@@ -153,11 +154,11 @@ export default {
   "leader": {
     entry: "Mirar dentro", question: "¿Y si el líder del bloqueo queda aislado?", minutes: 3,
     frames: [{
-      line: "Tres miembros guardan juntos el bloqueo.", key: "Ana compra",
-      notes: "Si un solo servidor guardara el bloqueo, su caída pararía la tienda. Por eso lo guardan tres miembros, que eligen a un líder. El líder escribe cada cambio en una lista, el registro, y los otros dos lo copian.",
+      line: "Tres nodos guardan juntos el bloqueo.", key: "Ana compra",
+      notes: "Si un solo servidor guardara el bloqueo, su caída pararía la tienda. Por eso lo guardan tres nodos, que eligen a un líder. El líder escribe cada cambio en una lista, el registro, y los otros dos lo copian.",
     }, {
       line: "Aislamos al líder. ¿Conseguirá Ben un boleto?", key: "Cortar la red", meanwhile: "Ben pide el bloqueo…", options: ["Sí, lo consigue", "No, la tienda se para"],
-      notes: "Ana compró uno de dos asientos, y los tres registros tienen su turno con el bloqueo. Ahora cortamos la conexión del líder con los otros miembros, justo cuando Ben quiere el segundo asiento.",
+      notes: "Ana compró uno de dos asientos, y los tres registros tienen su turno con el bloqueo. Ahora cortamos la conexión del líder con los otros nodos, justo cuando Ben quiere el segundo asiento.",
     }, {
       line: "Los otros dos eligen líder. Ben tiene su boleto.", key: "Reconectar",
       notes: "El líder anterior aún puede escribir en su registro, pero una sola copia no cuenta. Los otros dos son mayoría, y siguen adelante. No puede haber dos mayorías, así que dos líderes no pueden entregar ambos el bloqueo.",
@@ -169,7 +170,8 @@ export default {
   "lost-reply": {
     entry: "Llamar al banco", question: "¿Y si se pierde la respuesta del banco?", minutes: 2,
     frames: [{
-      line: "Con todos los bloqueos, ¿cuántas veces paga Ana?", key: "Perder la respuesta", options: ["Una vez", "Dos veces"],
+      line: "Con todos los bloqueos, ¿cuántas veces paga Ana?", key: "Perder la respuesta",
+      poll: "La respuesta del banco se pierde. La tienda reintenta con otra clave de pago. ¿Cuántas veces paga Ana?", options: ["Una vez", "Dos veces"],
       notes: "Ana hace un solo clic. El banco cobra, pero su respuesta se pierde, así que cobros debe reintentar. Cada llamada al banco lleva un número: la clave de pago. Primero, cobros crea una clave de pago nueva para cada llamada.",
     }, {
       line: "Para el banco, una clave nueva es un pago nuevo.", key: "Conservar la clave",
