@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { Shop, WITHIN_MS, eventually } from "./shop.mjs";
 
-const { chromium } = createRequire(new URL("../../target/page-tools/", import.meta.url))("playwright-core");
+/** Loads a package that .ci/check-page has installed. */
+export const tool = createRequire(new URL("../../target/page-tools/", import.meta.url));
+const { chromium } = tool("playwright-core");
 
 export const PROJECTOR = { width: 1280, height: 720 };
 export const PHONE = { width: 390, height: 844 };
@@ -27,10 +29,10 @@ export async function withShop(work) {
     return page;
   }
 
-  /** Opens the stage with the presenter's link. */
+  /** Opens "Explore" with the presenter's link. */
   async function present(options) {
-    const page = await visit(`/#token=${shop.token}`, options);
-    await shows(page, "#chip-leader", /leads/);
+    const page = await visit(`/explore#token=${shop.token}`, options);
+    await page.locator("#chip-leader.good").waitFor({ state: "attached" });
     return page;
   }
 

@@ -1,7 +1,7 @@
 // Finds text that is cut off, touches other text, or is hard to read.
 
 import assert from "node:assert/strict";
-import { PHONE, PROJECTOR } from "./browser.mjs";
+import { PHONE, PROJECTOR, tool } from "./browser.mjs";
 
 const SIZES = [{ width: 1024, height: 768 }, { width: 1920, height: 1080 }, PHONE, PROJECTOR];
 
@@ -10,10 +10,40 @@ export async function checkLayout(page, name, sizes = SIZES) {
   const faults = [];
   for (const size of sizes) {
     await page.setViewportSize(size);
-    faults.push(...(await page.evaluate(findFaults)).map((fault) => `${size.width}: ${fault}`));
+    for (const find of [findFaults, findFaultsOfPictures]) faults.push(...(await page.evaluate(find)).map((fault) => `${size.width}: ${fault}`));
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${size.width}.png`, fullPage: true });
   }
   assert.deepEqual([...new Set(faults)], [], `${name}: ${[...new Set(faults)].join("\n")}`);
+}
+
+/** Fails if axe-core finds a serious or critical barrier. */
+export async function checkAccessibility(page) {
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(tool("axe-core").source);
+  // A screen reader gets a picture's description, and not its hundreds of shapes.
+  const { violations } = await page.evaluate(() => window.axe.run({ exclude: [".picture[role=img] > *"] }, { resultTypes: ["violations"] }));
+  const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
+  assert.deepEqual(serious.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(" ")}`), []);
+}
+
+/** Runs in the page. A text of a picture must stay inside the picture and inside the box behind it, and touch no other text. */
+function findFaultsOfPictures() {
+  const faults = [];
+  const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  const isInside = (a, b) => a.left >= b.left - 1 && a.right <= b.right + 1 && a.top >= b.top - 1 && a.bottom <= b.bottom + 1;
+  for (const picture of [...document.querySelectorAll("svg.picture")].filter((svg) => svg.checkVisibility())) {
+    const [boxes, lines] = [[], []];
+    for (const element of picture.querySelectorAll("rect, text")) {
+      const { left, right, top, bottom, height } = element.getBoundingClientRect();
+      if (element.tagName === "rect") boxes.push({ left, right, top, bottom });
+      if (!element.textContent.trim()) continue;
+      const line = { words: element.textContent, left, right, top: top + 0.2 * height, bottom: bottom - 0.2 * height };
+      const frames = [picture.getBoundingClientRect(), boxes.findLast((box) => overlap(line, box))];
+      if (frames.some((frame) => frame && !isInside(line, frame))) faults.push(`"${line.words}" is cut off`);
+      for (const other of lines.filter((other) => overlap(line, other))) faults.push(`"${line.words}" touches "${other.words}"`);
+      lines.push(line);
+    }
+  }
+  return faults;
 }
 
 /** Runs in the page. */

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-export const WITHIN_MS = 60_000;
+export const WITHIN_MS = Number(process.env.WITHIN_MS ?? 60_000);
 const PORTS = { "port": 1, "checkout-ports": 2, "inventory-ports": 2, "billing-ports": 2, "gateway-port": 1, "lock-client-ports": 3, "lock-peer-ports": 3 };
 
 /** Repeats `look` until it does not throw, and returns its result. */
@@ -48,7 +48,7 @@ export class Shop {
     const shop = new Shop();
     let port = await reservePorts();
     shop.folder = mkdtempSync(join(tmpdir(), "check-page-"));
-    shop.flags = ["--data-dir", shop.folder];
+    shop.flags = ["--data-dir", shop.folder, ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : [])];
     for (const [flag, count] of Object.entries(PORTS)) {
       const ports = Array.from({ length: count }, () => ++port);
       shop.flags.push(`--${flag}`, ports.join());

@@ -1,0 +1,119 @@
+// Gives the whole talk with one key, in both languages, to a room with two phones.
+
+import assert from "node:assert/strict";
+import test from "node:test";
+import en from "../../services/boxoffice/src/page/talk/script/en.js";
+import es from "../../services/boxoffice/src/page/talk/script/es.js";
+import { PHONE, PROJECTOR, shows, withShop } from "./browser.mjs";
+import { checkSpanish } from "./english.mjs";
+import { checkAccessibility, checkLayout } from "./layout.mjs";
+import { eventually } from "./shop.mjs";
+import { checkFigures, checkNothingIsLeft, hasMissedRace, pressKey, settled } from "./talk.mjs";
+
+const PRESSES_MAX = 55;
+/** A slide is the same drawing in each size, so the large one is only for people who look at the screenshots. */
+const SIZES = process.env.SCREENSHOTS ? [{ width: 1920, height: 1080 }, PROJECTOR] : [PROJECTOR];
+const over = (least) => (number) => number > least;
+
+/** For each frame with a result: the audit's numbers in its picture, and the right option of the poll before it. */
+const RESULTS = {
+  "purchase 1": { figures: [1, 1] },
+  "oversold 1": { figures: [over(10)], right: ([sold]) => (sold > 20 ? 2 : 1) },
+  "oversold 2": { figures: [over(10), 10] },
+  "race 4": { figures: [2], right: 1 },
+  "room 2": { figures: [2] },
+  "room 3": { figures: [2] },
+  "room 4": { figures: [2, 1] },
+  "mutex 1": { figures: [over(10)], right: 1 },
+  "statement 2": { figures: [1], right: 0 },
+  "double-click 1": { figures: [over(0)], right: 1 },
+  "double-click 2": { figures: [over(0), 0] },
+  "paused 3": { figures: [2], right: 1 },
+  "token 2": { figures: [1], right: 0, audit: { stale_tokens_rejected: 1, verdict: "pass" } },
+  "token 4": { figures: [1], right: 0, audit: { stale_tokens_rejected: 0, verdict: "pass" } },
+  "leader 2": { right: 0, audit: { sold: 2, verdict: "pass" } },
+  "lost-reply 1": { right: 1, audit: { sold: 1, double_charged: 1 }, texts: [".count", ["2", "?"]] },
+  "lost-reply 2": { audit: { charged: 1, double_charged: 0 }, texts: [".count", ["2", "1"]] },
+};
+
+async function checkResult(shop, page, { figures = [], audit, texts }) {
+  const shown = await checkFigures(shop, page);
+  assert(shown.length === figures.length && figures.every((wanted, at) => wanted === shown[at] || wanted.call?.(null, shown[at])), `figures: ${shown}`);
+  if (audit) {
+    const found = await shop.audit(await shop.newestEvent());
+    assert.deepEqual({ ...found, ...audit }, found);
+  }
+  if (texts) await shows(page, ...texts);
+  return shown;
+}
+
+/** The first phone chooses the first option, and the second phone the second. */
+async function answer(shop, page, phones, { line, poll = line }) {
+  await Promise.all(phones.map(async (phone, option) => {
+    await phone.locator("#question").getByText(poll).waitFor();
+    await phone.click(`[data-option="${option}"]`);
+  }));
+  await shows(page, "#corner b", /^2 (of|de) \d/);
+  assert.equal((await shop.get("/v1/audience")).poll.tally, null, "the tally is known before the answer");
+}
+
+async function checkVerdicts(page, phones, right) {
+  await shows(page, "#corner b", new RegExp(`^${Number(right < 2)} (of|de) 2`));
+  for (const [option, phone] of phones.entries()) await shows(phone, "#verdict", option === right ? /right|^Acertaste/ : /wrong|No acertaste/);
+}
+
+async function buyTogether(shop, phones) {
+  for (const phone of phones) await phone.locator("#buy").waitFor();
+  await Promise.all(phones.map((phone) => phone.dispatchEvent("#buy", "click")));
+  await eventually(async () => assert((await shop.get("/v1/room")).event.sold));
+}
+
+async function giveTalk(t, { shop, visit }, language, script) {
+  const page = await visit(`/?lang=${language}#token=${shop.token}`);
+  const phones = await Promise.all([0, 1].map(() => visit(`/buy?lang=${language}`, { viewport: PHONE })));
+  await eventually(async () => assert(parseInt(await page.textContent(".joined")) >= 2));
+  assert(!page.url().includes(shop.token), "the room can see the address bar");
+
+  const seen = new Set();
+  let [presses, isAsked] = [0, false];
+  for (let slide = await settled(page); ; slide = await pressKey(page), presses++) {
+    assert(presses <= PRESSES_MAX);
+    if (hasMissedRace(slide)) {
+      isAsked = false;
+      if (!/Try again|Reintentar/.test(slide.key)) await pressKey(page, "r");
+      continue;
+    }
+    const [name, frames] = [`${slide.beat} ${slide.frame}`, script[slide.beat].frames];
+    const [frame, result] = [frames[slide.frame], RESULTS[name] ?? {}];
+    assert.equal(slide.line, frame.line, name);
+    seen.add(name);
+    await t.test(name, async () => {
+      const figures = await checkResult(shop, page, result);
+      if (isAsked) await checkVerdicts(page, phones, result.right.call?.(null, figures) ?? result.right);
+      // The other containers change nothing for the phones, so under Compose they answer only the first question.
+      isAsked = Boolean(frame.options) && (!process.env.SHOP_URL || slide.beat === "guess");
+      if (isAsked) await answer(shop, page, phones, frame);
+      if (name === "room 1" || name === "room 3") await buyTogether(shop, phones);
+      if (name === "purchase 1") await shows(page, ".cluster", process.env.SHOP_URL ? /inside|dentro/ : /one process|un solo proceso/);
+      if (language === "es") await checkSpanish(page);
+      assert.equal(await page.evaluate(() => document.getAnimations().length), 0, "the visitor has asked for reduced motion");
+      await checkLayout(page, `talk-${language}-${String(seen.size).padStart(2, "0")}-${slide.beat}`, SIZES);
+      if (frame === frames.at(-1) && !process.env.SHOP_URL) await checkAccessibility(page);
+    });
+    if (!slide.key) break;
+  }
+  // The key that ends the guess also sends the buyers.
+  const all = Object.entries(script).flatMap(([beat, { frames }]) => frames.map((_, at) => `${beat} ${at}`));
+  assert.deepEqual([...seen], all.filter((name) => name !== "oversold 0"));
+  await checkNothingIsLeft(shop);
+  t.diagnostic(`${presses} presses`);
+}
+
+test("both languages have the same beats, frames and options", () => {
+  const form = (script) => JSON.stringify(script, (_, value) => (typeof value === "string" ? "" : value));
+  assert.equal(form(es), form(en));
+});
+
+// One shop can give only one talk at a time.
+test("the talk", { concurrency: !process.env.SHOP_URL }, (t) => Promise.all(Object.entries({ en, es }).map(([language, script]) =>
+  t.test(language, { concurrency: 1 }, (t) => withShop((world) => giveTalk(t, world, language, script))))));
