@@ -84,7 +84,7 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
     const { holder } = await shop.get(`/v1/locks/event/${await shop.newestEvent()}`);
     await shows(page, ".deed, #holder", ["reads “1 free”", "waits for the lock…", `Lock: Ana, token ${holder.fencing_token}`]);
     await page.click("[value=expire-lock]");
-    await checkScreens("steps-waiting");
+    await checkScreens("steps-waiting", [PROJECTOR]);
     await shows(page, ".paused text, .handover", ["paused", "and does not notice", "The lock expires: Ben’s turn"]);
     await play(page, "BBBBAAA");
     await checkScene(shop, page, true);
@@ -100,7 +100,7 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
     const conditions = (await page.locator(".act title").allTextContents()).map((sql) => sql.split("\n").at(-1));
     assert.deepEqual(conditions, Array(2).fill("where event_id = $event_id and fencing_token <= $token and version = $version_read"));
     assert.equal((await shop.audit(await shop.newestEvent())).stale_tokens_rejected, 1);
-    await checkScreens("steps-token");
+    await checkScreens("steps-token", [PROJECTOR]);
     await checkAccessibility(page);
   });
 
@@ -121,7 +121,7 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
     await checkScreens("steps-clicks", [PROJECTOR]);
     await play(page, "lAAAAABBB", { protection: "raft", payment_key: "fresh" });
     await checkScene(shop, page, true);
-    await shows(page, ".harmful, .outcome text", ["Paid twice", "Extra charges: 1", "retry with a new payment key"]);
+    await shows(page, ".harmful, .outcome text", ["Paid twice", "Extra charges: 1", "retried, new payment key"]);
     await checkScreens("steps-reply");
     await play(page, "lAAAAABBB", { payment_key: "stable" });
     await checkScene(shop, page, false);
@@ -174,7 +174,7 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
       await press(page, `con control, ${first} escribe antes`);
       await shows(page, "#lab :is(.handover, .check, .outcome)", new RegExp(`^The lock expires.*Refused by the ${check}[^?]*Sold once`));
     }
-    await checkLayout(page, "lab-5-steps");
+    await checkLayout(page, "lab-5-steps", [PROJECTOR]);
   });
 
   await t.test("a lab that has ended does not take over another address", async () => {

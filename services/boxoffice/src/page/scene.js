@@ -82,7 +82,7 @@ export function describeStep(setup, column, at) {
   if (steps[at]) return [finished(setup, column, steps[at]), steps[at].step.startsWith("refused") ? "refused" : "done"];
   if (at < started && !answer) return [at === 0 && hasLock(setup) ? t("waits for the lock…") : "…", "running"];
   if (at === STEPS.length - 1 && at < started && answer === "ticket") {
-    const retry = setup.payment_key === "fresh" ? "reply lost; retry with a new payment key" : "reply lost; retry with the same payment key";
+    const retry = setup.payment_key === "fresh" ? "reply lost; retried with a new payment key" : "reply lost; retried with the same payment key";
     return [t(column.loses_reply ? retry : "the card is charged"), "done"];
   }
   // A request that ends inside the critical section also leaves it.

@@ -92,7 +92,7 @@ export function drawVerdict(scene, { sold, oversold, double_charged: extra }) {
 /** @param {Scene} scene */
 function remarkOn({ setup, columns, result }) {
   if (columns.some((column) => column.loses_reply && column.numbers.at(-1))) {
-    return setup.payment_key === "fresh" ? t("retry with a new payment key") : t("retry, same payment key");
+    return setup.payment_key === "fresh" ? t("retried, new payment key") : t("retried, same payment key");
   }
   if (setup.protection === "database") return t("one statement, no lock");
   return setup.protection === "raft-unfenced" && (result?.oversold || result?.double_charged) ? t("even with the lock") : "";
