@@ -28,10 +28,17 @@ pub const SEEN_201: &str = "seen_201";
 pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
 /// The check that the requests of an experiment have competed.
 pub const RACE: &str = "race";
+/// The check that a round has only if none of its buyers was served.
+pub const SERVED: &str = "served";
 
-/// Judges one round.
+/// Judges one round. It cannot pass if no buyer was served: a shop that sells nothing also oversells nothing.
 pub fn round(evidence: &Evidence) -> RoundReport {
-    report(evidence, Promises::of(evidence, true), checks::all(evidence))
+    let mut checks = checks::all(evidence);
+    if evidence.burst.served_after_ms().values().all(Option::is_none) {
+        let detail = "no buyer has got a ticket or a refusal, so nothing was tested";
+        checks.insert(SERVED.into(), checks::unknown(detail.into()));
+    }
+    report(evidence, Promises::of(evidence, true), checks)
 }
 
 /// Judges one round of an experiment. It passes only if its race has taken place. Unless the experiment pauses a holder,

@@ -22,7 +22,7 @@ pub enum StrategyVerdict {
     /// The strategy promises nothing, and nothing went wrong in this round.
     #[serde(rename = "race not reproduced")]
     RaceNotReproduced,
-    /// Records could not be read, or an answer was lost.
+    /// Records could not be read, an answer was lost, or no buyer was served.
     #[serde(rename = "unknown")]
     Unknown,
     /// The strategy promises nothing, and something went wrong.

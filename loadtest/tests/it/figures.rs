@@ -109,7 +109,8 @@ async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
     std::fs::write(out.path().join("script.toml"), script).unwrap();
     let words = format!("sale --script script.toml --threshold error-rate<2 --host {}", toy.base());
     let (status, text) = loadtest(&words, out.path()).await;
-    assert_eq!(status, Some(4));
+    assert_eq!(status, Some(2), "a sale that has served no buyer is unknown, which outweighs a threshold");
+    assert!(text.contains("no buyer has got a ticket or a refusal"), "{text}");
     assert!(
         text.contains("missed: error-rate < 1, it was 100")
             && text.contains("missed: error-rate<2, it was 100")

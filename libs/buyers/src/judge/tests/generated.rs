@@ -1,4 +1,4 @@
-//! Rounds of experiments with random sizes, settings and flaws. The generator knows what it has broken, and so the verdict.
+//! Rounds with random sizes, settings and flaws. The generator knows what it has broken, and so the verdict.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -129,6 +129,41 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
         seen.insert((format!("{race:?}"), side, flaw));
     }
     assert_eq!(seen.len(), 4 * 4 * FLAWS.len(), "each race has had each side with each flaw");
+}
+
+#[test]
+fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
+    let mut seen = std::collections::BTreeSet::new();
+    for seed in 0..CASES / 10 {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let (is_promised, is_damaged, served) = (random.random(), random.random(), random.random_range(0..3));
+        let plan = plan(random, Race::Buyers, if is_promised { "raft" } else { "none" });
+        let mut records = records(random, &plan, Flaw::None);
+        let open = [(503, "lock-unavailable"), (503, "outcome-unknown"), (409, "purchase-in-progress")];
+        for record in &mut records[served..] {
+            let &(status, slug) = open.choose(random).expect("an answer");
+            record.answer = answer(status, Some(slug));
+        }
+        let mut evidence = Evidence { burst: Burst::of(records), plan, ..evidence(Strategy::Raft) };
+        if is_damaged {
+            break_promise(&mut evidence, "I2");
+        }
+
+        let expected = match (is_damaged, is_promised) {
+            (true, true) => Fail,
+            (true, false) => RaceReproduced,
+            (false, _) if served == 0 => Unknown,
+            (false, true) => Pass,
+            (false, false) => RaceNotReproduced,
+        };
+        let report = round(&evidence);
+        assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
+        assert_eq!(report.reason.contains("nothing was tested"), expected == Unknown, "seed {seed}");
+        let status = exit_status(&[strategy(report.strategy, vec![report])], false);
+        assert_eq!(status == 2, expected == Unknown, "seed {seed}");
+        seen.insert(expected);
+    }
+    assert_eq!(seen.len(), 5, "each verdict has had a case");
 }
 
 #[test]
