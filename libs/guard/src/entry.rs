@@ -91,7 +91,7 @@ impl Entry {
         self.breakpoint_with(context, step, None).await;
     }
 
-    /// [`Entry::breakpoint`] behind a write, with the statement that the database has accepted or refused.
+    /// [`Entry::breakpoint`] behind a read or a write, with the statement of the section's write.
     pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
         if let Some(request) = &context.fault.controlled {
             let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };

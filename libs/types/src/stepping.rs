@@ -54,7 +54,7 @@ impl Step {
 pub struct Report {
     #[serde(flatten)]
     pub step: Step,
-    /// The statement that the database has accepted or refused, if the step is a write.
+    /// After a write, the statement that the database has accepted or refused. After a read, the one that a write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
     /// How long ago the step has ended. The breakpoint adds it.

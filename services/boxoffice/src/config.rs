@@ -1,8 +1,10 @@
 //! The settings of the front door, which are also its flags.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use service_kit::args::ms;
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret};
 
@@ -60,6 +62,10 @@ pub struct Config {
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
+    /// Where the files of the page come from.
+    #[command(flatten)]
+    pub page: PageArgs,
+
     /// The code of the presenter's link, `/#code=…`. The page exchanges it once for the token.
     #[arg(skip)]
     pub link_code: Option<Secret>,
@@ -72,4 +78,14 @@ pub struct Config {
     /// lock (60000), so that the service can report the result itself
     #[arg(long = "answer-within-ms", env = "ANSWER_WITHIN_MS", default_value = "75000", value_parser = ms(1..=600_000))]
     pub answer_within: Duration,
+}
+
+/// Where the files of the page come from.
+#[derive(Debug, Clone, clap::Args)]
+pub struct PageArgs {
+    /// Serve the page from this folder, such as services/boxoffice/src/page, so that an edit needs only a reload [default: the
+    /// page inside this program]
+    // Clap's parser of paths would refuse an empty variable, which counts as not set.
+    #[arg(long, env = "PAGE_DIR", value_name = "DIR", value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub page_dir: Option<PathBuf>,
 }

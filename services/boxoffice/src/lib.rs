@@ -6,7 +6,7 @@
 //!
 //! | path | what it does |
 //! |---|---|
-//! | `/`, `/workbench`, `/buy`, `/assets/…` | the page: the stage, the tools, and the form for phones |
+//! | `/`, `/notes`, `/explore`, `/workbench`, `/buy`, `/assets/…` | the page: the talk, its notes, the views, the tools, the phone |
 //! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
 //! | `/v1/cluster/log` | the last log entries of every lock node |
@@ -15,10 +15,12 @@
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
 //! | `/v1/scene` | two purchases that the presenter runs step by step (`stage/domain/scene/`) |
+//! | `/v1/poll`, `/v1/audience` | the question for the phones, and their answers |
 //! | `/v1/room` | the sale for the phones, and the seats that were sold more than once |
 //! | `/v1/stage` | clears the page |
 //! | `/v1/lab` | shows a lab of the workshop on the page |
 //! | `/v1/stream` | server-sent events for the page |
+//! | `/v1/presenter` | says whether the caller may present |
 //! | `/v1/sign-in` | exchanges the code of the presenter's link for the token |
 //! | `/docs`, `/openapi/{service}.json` | the API of the front door, and of the services |
 //! | `/problems/{name}` | explains an error |
@@ -26,13 +28,14 @@
 mod config;
 mod domain;
 mod http;
+mod page_files;
 mod records;
 mod stage;
 mod state;
 mod upstream;
 mod workers;
 
-pub use config::Config;
+pub use config::{Config, PageArgs};
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -40,13 +43,15 @@ use anyhow::Context as _;
 use service_kit::{HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
+use crate::page_files::PageFiles;
 use crate::stage::Stage;
 use crate::state::AppState;
 
 /// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
 ///
 /// # Errors
-/// The address is taken, or can be reached by others although there is no presenter's token.
+/// The address is taken, or can be reached by others although there is no presenter's token. Or the folder of the page
+/// has no page.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(config, shutdown))
 }
@@ -58,6 +63,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         "other machines can reach the front door at {}, so it needs --presenter-token-file",
         config.listen
     );
+    let page = PageFiles::new(config.page.page_dir.as_deref())?;
     let listener = service_kit::bind(config.listen)?;
     let addr = listener.local_addr().context("a listening socket has an address")?;
 
@@ -70,7 +76,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
         })
-        .router(http::router(state.clone(), stage.clone(), token));
+        .router(http::router(state.clone(), stage.clone(), page, token));
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
     let door = service_kit::serve(listener, router, config.hosts, shutdown).also(prober);
     Ok(stage.start_workers(door))

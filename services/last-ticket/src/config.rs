@@ -170,6 +170,10 @@ pub struct SuiteConfig {
     #[command(flatten)]
     pub presenter: PresenterArgs,
 
+    /// Where the files of the page come from.
+    #[command(flatten)]
+    pub page: boxoffice::PageArgs,
+
     /// The code of the presenter's link, `/#code=…`. The page exchanges it once for the token.
     #[arg(skip)]
     pub link_code: Option<Secret>,
@@ -255,6 +259,7 @@ impl SuiteConfig {
             listen: (ip, self.ports.front_door).into(),
             hosts: self.hosts.clone(),
             presenter: self.presenter.clone(),
+            page: self.page.clone(),
             link_code: self.link_code.clone(),
             checkout_urls: urls(&self.ports.checkout),
             inventory_urls: urls(&self.ports.inventory),

@@ -73,7 +73,8 @@ pub(crate) fn print(door: &str, phones: Option<Invitation>, moved_ports: &str) {
   for phones          {url}/buy"
         ),
         None => announce!(
-            "  page                {door}/
+            "  the talk            {door}/
+  explore             {door}/explore
   start a race        curl -s {door}/v1/rounds -H 'content-type: application/json' -d '{{\"strategy\":\"none\",\"capacity\":10,\"buyers\":100}}'
   compare strategies  {loadtest} compare --target {door}"
         ),

@@ -24,6 +24,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::domain::topology::Topology;
+use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};
 use crate::state::AppState;
 
@@ -41,6 +42,7 @@ struct Shared {
 pub(crate) fn router(
     app: AppState,
     stage: Stage,
+    files: PageFiles,
     token: Option<Secret>,
 ) -> (Router, utoipa::openapi::OpenApi) {
     let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
@@ -60,13 +62,14 @@ pub(crate) fn router(
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
         .routes(routes!(breakpoints::order))
+        .routes(routes!(presenter::check))
         .routes(routes!(presenter::sign_in))
         .routes(routes!(docs::openapi_of))
         .routes(routes!(docs::problem))
         .merge(stage::routes().with_state(stage.clone()))
         .split_for_parts();
     let document = openapi::complete(document, token.is_some());
-    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page::routes());
+    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page::routes(files));
     (router.layer(from_fn_with_state(token, presenter::admit)), document)
 }
 

@@ -33,6 +33,7 @@ const PRESENTER: &str = "presenter";
         (name = "rounds", description = "Many buyers at once, with a verdict"),
         (name = "faults", description = "Delays, errors and crashes on purpose"),
         (name = "scene", description = "Two purchases, step by step"),
+        (name = "audience", description = "A question for the phones, and their answers"),
         (name = "page", description = "What the page shows"),
         (name = "service", description = "Health, metrics and documentation"),
     ),

@@ -1,78 +1,35 @@
-//! The page: files inside this program, and a policy that allows nothing else.
+//! The page: its addresses, its files, and a policy that allows nothing else.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use axum::Router;
-use axum::http::{HeaderMap, HeaderName, Uri, header};
-use axum::response::IntoResponse;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderName, header};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use qrcode::{QrCode, render::svg};
 use serde::Deserialize;
 use serde_json::json;
-use service_kit::{ApiQuery, Problem, input};
+use service_kit::{ApiPath, ApiQuery, Problem, input};
 use ticketing_types::{Currency, Strategy};
+
+use crate::page_files::PageFiles;
 
 /// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
 /// them as text, and this policy protects it if that is forgotten once.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+    font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// Returns the row of [`FILES`] for a file under `/assets/`.
-macro_rules! asset {
-    ($media_type:expr, $name:literal) => {
-        (concat!("/assets/", $name), $media_type, include_str!(concat!("../page/", $name)))
-    };
-}
-
-/// Path, media type, content.
-const FILES: &[(&str, &str, &str)] = &[
-    ("/", HTML, include_str!("../page/stage.html")),
-    ("/workbench", HTML, include_str!("../page/workbench.html")),
-    ("/buy", HTML, include_str!("../page/buy.html")),
-    asset!("image/svg+xml", "icon.svg"),
-    asset!(STYLE, "style.css"),
-    asset!(STYLE, "stage.css"),
-    asset!(STYLE, "views.css"),
-    asset!(SCRIPT, "api.js"),
-    asset!(SCRIPT, "audit.js"),
-    asset!(SCRIPT, "buy.js"),
-    asset!(SCRIPT, "cluster.js"),
-    asset!(SCRIPT, "dom.js"),
-    asset!(SCRIPT, "events.js"),
-    asset!(SCRIPT, "faults.js"),
-    asset!(SCRIPT, "forms.js"),
-    asset!(SCRIPT, "hall.js"),
-    asset!(SCRIPT, "lab.js"),
-    asset!(SCRIPT, "lane.js"),
-    asset!(SCRIPT, "live.js"),
-    asset!(SCRIPT, "log-askers.js"),
-    asset!(SCRIPT, "log-sale.js"),
-    asset!(SCRIPT, "log-window.js"),
-    asset!(SCRIPT, "log.js"),
-    asset!(SCRIPT, "money.js"),
-    asset!(SCRIPT, "notice.js"),
-    asset!(SCRIPT, "price.js"),
-    asset!(SCRIPT, "rounds.js"),
-    asset!(SCRIPT, "sale.js"),
-    asset!(SCRIPT, "scene.js"),
-    asset!(SCRIPT, "spanish-problems.js"),
-    asset!(SCRIPT, "spanish-workbench.js"),
-    asset!(SCRIPT, "spanish.js"),
-    asset!(SCRIPT, "stage.js"),
-    asset!(SCRIPT, "statement.js"),
-    asset!(SCRIPT, "steps.js"),
-    asset!(SCRIPT, "strategies.js"),
-    asset!(SCRIPT, "stream.js"),
-    asset!(SCRIPT, "timeline.js"),
-    asset!(SCRIPT, "verdicts.js"),
-    asset!(SCRIPT, "view.js"),
-    asset!(SCRIPT, "vote.js"),
-    asset!(SCRIPT, "words.js"),
-    asset!(SCRIPT, "workbench.js"),
+/// The addresses that people open, and their files.
+const PAGES: [(&str, &str); 5] = [
+    ("/", "talk/talk.html"),
+    ("/notes", "talk/notes.html"),
+    ("/explore", "stage.html"),
+    ("/workbench", "workbench.html"),
+    ("/buy", "phone/phone.html"),
 ];
-const HTML: &str = "text/html; charset=utf-8";
-const STYLE: &str = "text/css; charset=utf-8";
 pub(super) const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The decimal places of each currency. Those of the browser differ from ISO 4217, for example for COP.
@@ -99,10 +56,13 @@ static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// The page's routes.
-pub(super) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    ["/", "/workbench", "/buy", "/assets/{file}"]
-        .into_iter()
-        .fold(Router::new().route("/qr.svg", get(qr)), |router, path| router.route(path, get(file)))
+pub(super) fn routes(files: PageFiles) -> Router {
+    let mut router = Router::new().route("/qr.svg", get(qr)).route("/assets/{*file}", get(file));
+    for (path, name) in PAGES {
+        router =
+            router.route(path, get(move |files: State<PageFiles>| file(files, ApiPath(name.to_owned()))));
+    }
+    router.with_state(files)
 }
 
 #[derive(Deserialize)]
@@ -122,15 +82,18 @@ async fn qr(headers: HeaderMap, ApiQuery(stage): ApiQuery<Stage>) -> Result<impl
     Ok((headers, code.render::<svg::Color>().build()))
 }
 
-async fn file(uri: Uri) -> Result<impl IntoResponse, Problem> {
-    let (media_type, content) = match FILES.iter().find(|(path, ..)| *path == uri.path()) {
-        Some(&(_, media_type, content)) => (media_type, content),
-        None if uri.path() == "/assets/currencies.js" => (SCRIPT, CURRENCIES.as_str()),
-        None if uri.path() == "/assets/strategy-list.js" => (SCRIPT, STRATEGIES.as_str()),
-        None => return Err(Problem::not_found("the page has no such file")),
+async fn file(State(files): State<PageFiles>, ApiPath(name): ApiPath<String>) -> Result<Response, Problem> {
+    let content = match name.as_str() {
+        "currencies.js" => Cow::Borrowed(CURRENCIES.as_bytes()),
+        "strategy-list.js" => Cow::Borrowed(STRATEGIES.as_bytes()),
+        name => files.read(name).await.ok_or_else(|| Problem::not_found("the page has no such file"))?,
     };
+    let mut media_type = mime_guess::from_path(&name).first_or_octet_stream().to_string();
+    if media_type.starts_with("text/") {
+        media_type += "; charset=utf-8";
+    }
     let headers = [
-        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_TYPE, media_type.as_str()),
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
@@ -138,36 +101,5 @@ async fn file(uri: Uri) -> Result<impl IntoResponse, Problem> {
         (header::CACHE_CONTROL, "no-cache"),
         (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
     ];
-    Ok((headers, content))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nothing_on_the_page_comes_from_elsewhere() {
-        for (path, _, content) in FILES {
-            for outside in ["http://", "https://", "//cdn", "@import", "url("] {
-                let allowed = content.replace("http://www.w3.org/2000/svg", "");
-                assert!(!allowed.contains(outside), "{path} contains {outside}");
-            }
-        }
-    }
-
-    #[test]
-    fn the_page_asks_for_nothing_that_its_policy_forbids() {
-        let served = |path: &str| FILES.iter().any(|(p, ..)| *p == path);
-        for (_, _, html) in FILES.iter().filter(|(_, media_type, _)| *media_type == HTML) {
-            assert!(!html.contains("<style") && !html.contains(" style="), "inline style");
-            assert!(!html.contains("onclick") && !html.contains("<script>"), "inline script");
-            for attribute in ["src=\"", "href=\"/assets"] {
-                for rest in html.split(attribute).skip(1) {
-                    let start = attribute.strip_prefix("href=\"").unwrap_or_default();
-                    let path = format!("{start}{}", rest.split('"').next().unwrap_or_default());
-                    assert!(served(&path), "{path} is not served");
-                }
-            }
-        }
-    }
+    Ok((headers, content).into_response())
 }

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use axum::Json;
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
@@ -27,6 +27,16 @@ pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request,
     bearer::unauthorized(&format!(
         "this needs the presenter's token (Authorization: Bearer …). {WHERE_THE_TOKEN_IS}"
     ))
+}
+
+/// Check whether the caller may present.
+#[utoipa::path(
+    get, path = "/v1/presenter", tag = "page", operation_id = "check_presenter",
+    responses((status = 204, description = "The request has the presenter's token, or the shop needs none"))
+)]
+pub(super) async fn check() -> StatusCode {
+    // `admit` has refused all other callers.
+    StatusCode::NO_CONTENT
 }
 
 #[derive(Serialize, utoipa::ToSchema)]

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::response::sse::Event;
 use chrono::Utc;
@@ -27,6 +27,8 @@ pub(crate) async fn run(stage: Stage) {
     let sent = &Mutex::new(Sent::default());
     let stage = &stage;
     let round = async || {
+        // Also without a stream: the phones have none.
+        stage.audience().expire(&stage.pages, Instant::now());
         if stage.feed.receiver_count() > 0 {
             let events = changes(stage, &mut *sent.lock().await);
             if !events.is_empty() {
@@ -41,6 +43,7 @@ pub(crate) async fn run(stage: Stage) {
 
 /// Returns what has changed since `sent`. For a new stream, this is everything.
 pub(crate) fn changes(stage: &Stage, sent: &mut Sent) -> Vec<Event> {
+    let audience = stage.audience().view();
     let now = [
         ("topology", Some(json(&*stage.app.topology.borrow()))),
         ("locks", Some(json(&*stage.app.locks.borrow()))),
@@ -51,6 +54,7 @@ pub(crate) fn changes(stage: &Stage, sent: &mut Sent) -> Vec<Event> {
         ("cleared", Some(json(&*stage.cleared_at.borrow()))),
         // Before the round, whose hall needs the place of the lab.
         ("lab", Some(json(&*stage.lab.borrow()))),
+        ("audience", Some(json(&audience))),
         ("round", stage.rounds.newest().as_ref().map(json)),
     ];
     let mut events = Vec::new();

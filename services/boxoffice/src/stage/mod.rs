@@ -1,5 +1,5 @@
-//! The stage: what only the presenter's show needs. It has scenes and their votes, rounds, the room for the phones, the lab on
-//! the page, and the stream that sends all this to the pages.
+//! The stage: what only the presenter's show needs. It has scenes and their votes, rounds, the room and the poll for the phones,
+//! the lab on the page, and the stream that sends all this to the pages.
 //!
 //! The stage uses the services and the audit of the front door. The public API uses only what this file exports: a purchase
 //! may belong to a scene or to a room, and a fault may belong to a page. The audit does not use the stage.

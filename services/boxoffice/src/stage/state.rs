@@ -1,7 +1,7 @@
 //! What the handlers and the feed of the stage share.
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use axum::response::sse::Event;
 use buyers::Shop;
@@ -9,6 +9,7 @@ use chrono::{DateTime, Utc};
 use service_kit::Seats;
 use tokio::sync::{broadcast, watch};
 
+use super::domain::audience::Audience;
 use super::domain::lab::LabView;
 use super::domain::pages::Pages;
 use super::domain::sales::Sales;
@@ -36,6 +37,7 @@ pub(crate) struct Inner {
     pub(super) sales: Sales,
     pub(super) room: Room,
     pub(super) scenes: Scenes,
+    audience: Mutex<Audience>,
     /// When the presenter last cleared the stage.
     pub(super) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
     pub(super) pages: Pages,
@@ -63,11 +65,16 @@ impl Stage {
             sales: Sales::default(),
             room: Room::default(),
             scenes: Scenes::default(),
+            audience: Mutex::default(),
             cleared_at: watch::Sender::default(),
             pages: Pages::default(),
             page_faults: PageFaults::default(),
             feed: broadcast::Sender::new(FEED_MAX),
             streams: Seats::new(STREAMS_MAX),
         }))
+    }
+
+    pub(super) fn audience(&self) -> MutexGuard<'_, Audience> {
+        self.audience.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

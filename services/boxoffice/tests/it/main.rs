@@ -1,5 +1,6 @@
 //! Tests of the front door with stubs in place of the services.
 
+mod audience;
 mod audit;
 mod locks;
 mod page;

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use boxoffice::Config;
+use boxoffice::{Config, PageArgs};
 use serde_json::{Value, json};
+use service_kit::{PresenterArgs, Secret};
 use ticketing_types::Strategy;
 
 use crate::stub::{Door, Stub, config};
 
 #[tokio::test]
 async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
-    let door = Door::open(config()).await;
-    let mut todo = ["/", "/workbench", "/buy"].map(str::to_owned).to_vec();
+    let presenter = PresenterArgs { presenter_token: Secret::new("no page needs this") };
+    let door = Door::open(Config { presenter, ..config() }).await;
+    let mut todo = ["/", "/notes", "/explore", "/workbench", "/buy"].map(str::to_owned).to_vec();
     let mut seen = BTreeSet::new();
     while let Some(path) = todo.pop() {
         if !seen.insert(path.clone()) {
@@ -23,6 +25,7 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
         assert!(policy.starts_with("default-src 'none'; script-src 'self'"), "{policy}");
         assert!(!policy.contains("unsafe"), "{policy}");
         assert_eq!(response.headers()["x-content-type-options"], "nosniff");
+        let url = response.url().clone();
         let text = response.text().await.expect("text");
         // What the HTML links to, and what the modules import.
         todo.extend(
@@ -30,13 +33,47 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
                 .chain(quoted_after(&text, "href="))
                 .filter(|p| p.starts_with("/assets")),
         );
-        let modules = quoted_after(&text, "from ")
-            .filter_map(|module| Some(format!("/assets/{}", module.strip_prefix("./")?)));
+        let modules = quoted_after(&text, "from ").filter(|module| module.starts_with('.'));
+        let modules = modules.map(|module| url.join(&module).expect("a path").path().to_owned());
         todo.extend(modules);
     }
     assert!(seen.len() >= 10, "{seen:?}");
     let code = door.get("/qr.svg").await.text().await.expect("text");
     assert!(code.contains("<svg"), "{code}");
+}
+
+#[tokio::test]
+async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
+    let parent = tempfile::tempdir().expect("a folder");
+    let folder = parent.path().join("page");
+    std::fs::create_dir_all(folder.join("talk")).expect("a folder");
+    let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).expect("a file");
+    let settings = Config { page: PageArgs { page_dir: Some(folder.clone()) }, ..config() };
+    let refusal = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
+    assert!(refusal.to_string().contains("has no stage.html"), "{refusal}");
+
+    write("stage.html", "before the edit");
+    let door = Door::open(settings).await;
+    for (name, path, media_type) in [
+        ("stage.html", "/explore", "text/html; charset=utf-8"),
+        ("talk/new.js", "/assets/talk/new.js", "text/javascript; charset=utf-8"),
+        ("talk/new.woff2", "/assets/talk/new.woff2", "font/woff2"),
+    ] {
+        write(name, "edited");
+        let response = door.get(path).await;
+        assert_eq!(response.headers()["content-type"], media_type);
+        assert_eq!(response.text().await.expect("text"), "edited");
+    }
+
+    write("../outside.js", "private");
+    write(".hidden.js", "private");
+    let outside = parent.path().join("outside.js");
+    std::os::unix::fs::symlink(&outside, folder.join("link.js")).expect("a link");
+    for name in
+        ["..%2Foutside.js", outside.to_str().expect("text"), "link.js", ".hidden.js", "talk", "api.js", "%00"]
+    {
+        assert_eq!(door.get(&format!("/assets/{name}")).await.status(), 404, "{name}");
+    }
 }
 
 #[tokio::test]

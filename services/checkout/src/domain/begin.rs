@@ -34,7 +34,8 @@ impl Checkout {
 
         // 2. Read which purchase has this key.
         let earlier = fence::read(&self.store.db, &order.fence_name(), &mut entry).await?;
-        entry.breakpoint(context, Step::ReadKey { is_used: earlier.is_some() }).await;
+        let sql = Some(fence::claim_statement(entry.rule));
+        entry.breakpoint_with(context, Step::ReadKey { is_used: earlier.is_some() }, sql).await;
 
         // 3. Decide. Without a lock, another request can make the same decision at the same moment.
         if earlier.is_some() {
@@ -46,8 +47,7 @@ impl Checkout {
         // 4. Write. If this process was paused and the next holder of the lock has read, `raft` refuses the write by its token.
         let is_saved = self.store.insert_under(entry.rule, purchase).await?;
         entry.after_write(!is_saved);
-        let (step, sql) = (step_of_write(entry.rule, is_saved), fence::claim_statement(entry.rule));
-        entry.breakpoint_with(context, step, Some(sql)).await;
+        entry.breakpoint_with(context, step_of_write(entry.rule, is_saved), sql).await;
         Ok(is_saved)
     }
 }

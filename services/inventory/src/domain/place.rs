@@ -40,7 +40,7 @@ impl Inventory {
         request: &HoldRequest,
         deadline: Instant,
     ) -> Result<Placed, InventoryError> {
-        let context = &request.context;
+        let (context, sql) = (&request.context, Some(statement(entry.rule)));
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
         loop {
@@ -48,7 +48,7 @@ impl Inventory {
             let mut tx = entry.transaction().await?;
             let Some(cart) = self.read(request, tx.as_mut()).await? else { return Ok(Placed::IdInUse) };
             let (read_at, first) = (Utc::now(), &cart[0]);
-            entry.breakpoint(context, first.stock.step()).await;
+            entry.breakpoint_with(context, first.stock.step(), sql).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.
             let price = cart::price_if_available(&cart)?;
@@ -59,7 +59,7 @@ impl Inventory {
             let hold = request.hold(price, self.settings.hold_ttl);
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
             entry.after_write(matches!(write, HoldWrite::StaleToken(_) | HoldWrite::StockChanged));
-            entry.breakpoint_with(context, write.step(), Some(statement(entry.rule))).await;
+            entry.breakpoint_with(context, write.step(), sql).await;
             match write {
                 HoldWrite::Written => return Ok(Placed::New(with_timings(hold, &entry, first, read_at))),
                 HoldWrite::IdInUse => return Ok(Placed::IdInUse),

@@ -85,6 +85,7 @@ async fn the_steps_work_across_processes() {
         let scene = finish(door, "aabbbbbaa").await;
         assert_eq!(scene["columns"][0]["steps"][2]["step"], "refused_change");
         assert!(scene["columns"][0]["sql"].as_str().unwrap().ends_with(condition), "{scene}");
+        assert_eq!(scene["columns"][0]["next_sql"], scene["columns"][0]["sql"]);
         assert_eq!(scene["result"], json!({ "sold": 1, "oversold": 0, "double_charged": 0 }));
     }
 }
@@ -94,9 +95,15 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let suite = AllInOne::on_sqlite().await;
     let door = &suite.door;
     act(door, "step-first").await.problem(409, "action-refused");
+    let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
+    let of_talk = send(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
+    assert_eq!(of_talk.body["scene"]["has_vote"], false);
     let scene = start(door, "sell-twice", "raft", "stable").await.is(200).body["scene"].take();
     act(door, "expire-lock").await.problem(409, "action-refused");
     click(door, "aa").await;
+    let ana = door.get("/v1/scene").await.body["scene"]["columns"][0].take();
+    assert!(ana["sql"].is_null() && ana["next_sql"].as_str().unwrap().ends_with("$version_read"), "{ana}");
+    assert!(scene["has_vote"] == true && scene["started_at"].is_string(), "{scene}");
     act(door, "step-second").await.is(200);
     act(door, "step-second").await.problem(409, "action-refused");
 

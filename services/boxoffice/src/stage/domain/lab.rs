@@ -1,7 +1,10 @@
 //! A lab of the workshop, as the page shows it.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use utoipa::ToSchema;
+
+use super::poll::Question;
 
 /// What the page shows of a lab, in the language of the lab.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -20,4 +23,37 @@ pub(crate) struct LabView {
     /// Whether the page shows the log of the lock nodes in place of the question, while the experiment runs.
     #[serde(default)]
     shows_log: bool,
+    /// Whether the experiment runs, so that the phones can no longer answer.
+    #[serde(default)]
+    is_running: bool,
+    /// The index of the guess that the experiment has confirmed, from 0. Null if it has confirmed none.
+    right: Option<usize>,
+    /// The sales that the experiment has run step by step.
+    #[serde(default)]
+    scenes: Vec<LabScene>,
+}
+
+/// One finished sale of a lab.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct LabScene {
+    title: String,
+    /// Its `event_id`, `setup`, `columns` and `result`, as in `GET /v1/scene`. The pages get it unchanged.
+    #[schema(value_type = Object)]
+    scene: Map<String, Value>,
+}
+
+impl LabView {
+    /// Returns the question for the phones.
+    pub(super) fn poll(&self, id: String) -> Question {
+        let has_ended = !self.result.is_empty() || !self.why.is_empty();
+        Question {
+            id,
+            question: self.question.clone(),
+            options: self.guesses.clone(),
+            is_closed: self.is_running || self.shows_log || has_ended,
+            right: self.right,
+            why: Some(self.why.clone()),
+        }
+    }
 }

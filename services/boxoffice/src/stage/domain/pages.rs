@@ -1,4 +1,4 @@
-//! Which pages are open, so that the faults and the scene of a closed page can be ended.
+//! Which pages are open, so that the faults, the scene and the poll of a closed page can be ended.
 //!
 //! A page chooses a random name. It sends the name with its stream, and with each request that starts something. The
 //! stream is the only sign of life that also ends if the browser crashes, and that continues in a background tab.

@@ -7,7 +7,7 @@ use chrono::Utc;
 use crate::stage::state::Stage;
 use crate::stage::workers::page_faults;
 
-/// Clear the stage: forget the finished rounds, the last sales, the room, the lab and the scene, and disarm the faults of pages.
+/// Clear the stage: forget the finished rounds, the last sales, the room, the lab, the poll and the scene, and disarm the faults of pages.
 ///
 /// Events and purchases stay in the databases.
 #[utoipa::path(
@@ -20,6 +20,7 @@ pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
     stage.rounds.clear();
     stage.sales.forget();
     stage.lab.send_replace(None);
+    stage.audience().end_poll();
     stage.cleared_at.send_replace(Some(Utc::now()));
     StatusCode::NO_CONTENT
 }

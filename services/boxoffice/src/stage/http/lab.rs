@@ -2,12 +2,15 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use chrono::Utc;
 use service_kit::ApiJson;
 
 use crate::stage::domain::lab::LabView;
 use crate::stage::state::Stage;
 
 /// Show a lab on all open pages, until the next lab or round.
+///
+/// Its question becomes the poll of the phones, if it is within the limits of `PUT /v1/poll`.
 #[utoipa::path(
     put, path = "/v1/lab", tag = "page", operation_id = "show_lab",
     request_body(content = LabView, example = json!({
@@ -16,6 +19,7 @@ use crate::stage::state::Stage;
     responses((status = 204, description = "The pages show it"), (status = 400, description = "`invalid-request`"))
 )]
 pub(super) async fn show(State(stage): State<Stage>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
+    stage.audience().follow(&lab, Utc::now());
     stage.lab.send_replace(Some(lab));
     StatusCode::NO_CONTENT
 }

@@ -1,5 +1,6 @@
 //! The routes of the stage.
 
+mod audience;
 mod clear;
 mod lab;
 mod room;
@@ -7,6 +8,10 @@ mod rounds;
 mod scene;
 mod stream;
 
+use std::net::{Ipv4Addr, SocketAddr};
+
+use axum::Extension;
+use service_kit::Remote;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -23,5 +28,13 @@ pub(crate) fn routes() -> OpenApiRouter<Stage> {
         .routes(routes!(scene::show, scene::start))
         .routes(routes!(scene::act))
         .routes(routes!(scene::vote))
+        .routes(routes!(audience::show))
+        .routes(routes!(audience::ask))
+        .routes(routes!(audience::answer))
         .routes(routes!(stream::stream))
+}
+
+/// Returns the client's end of the connection. A call inside this process has no connection.
+fn connection(remote: Option<Extension<Remote>>) -> SocketAddr {
+    remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from)
 }

@@ -25,6 +25,7 @@ pub(super) async fn start(
 ) -> Result<impl IntoResponse, Problem> {
     let round = stage.rounds.start(request)?;
     stage.lab.send_replace(None);
+    stage.audience().close_poll_of_lab();
     let location = format!("/v1/rounds/{}", round.id);
     Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(round)))
 }

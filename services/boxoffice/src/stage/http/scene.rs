@@ -1,13 +1,12 @@
 //! The scene: the presenter runs two purchases step by step, and the audience guesses the result.
 
-use std::net::Ipv4Addr;
-
 use axum::extract::State;
 use axum::{Extension, Json};
 use serde::Deserialize;
 use service_kit::{ApiJson, ApiQuery, Problem, Remote};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
+use super::connection;
 use crate::stage::domain::pages::ForPage;
 use crate::stage::domain::scene::{Action, Setup, Vote};
 use crate::stage::state::Stage;
@@ -18,6 +17,13 @@ use crate::stage::workers::scenes::SceneView;
 #[serde(deny_unknown_fields)]
 pub(super) struct Act {
     action: Action,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct WithVote {
+    /// Whether the phones ask for a guess (default: yes). The talk has its own polls.
+    vote: Option<bool>,
 }
 
 /// Show the scene.
@@ -33,7 +39,7 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 ///
 /// It ends after 5 minutes without an action, and after 30 minutes in all.
 #[utoipa::path(
-    put, path = "/v1/scene", tag = "scene", operation_id = "start_scene", params(ForPage),
+    put, path = "/v1/scene", tag = "scene", operation_id = "start_scene", params(ForPage, WithVote),
     request_body(content = Setup, example = json!({"challenge": "sell-twice", "protection": "raft", "payment_key": "stable"})),
     responses(
         (status = 200, body = SceneView, description = "Started; no purchase is sent yet"),
@@ -43,9 +49,10 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 pub(super) async fn start(
     State(stage): State<Stage>,
     ApiQuery(page): ApiQuery<ForPage>,
+    ApiQuery(WithVote { vote }): ApiQuery<WithVote>,
     ApiJson(setup): ApiJson<Setup>,
 ) -> Result<Json<SceneView>, Problem> {
-    stage.scenes.start(&stage.app, setup, page.owner()).await?;
+    stage.scenes.start(&stage.app, setup, vote.unwrap_or(true), page.owner()).await?;
     Ok(Json(stage.scenes.view()))
 }
 
@@ -80,8 +87,6 @@ pub(super) async fn vote(
     remote: Option<Extension<Remote>>,
     ApiJson(vote): ApiJson<Vote>,
 ) -> Result<Json<SceneView>, Problem> {
-    // A call inside this process has no connection.
-    let from = remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from);
-    stage.scenes.vote(vote, from)?;
+    stage.scenes.vote(vote, connection(remote))?;
     Ok(Json(stage.scenes.view()))
 }

@@ -9,6 +9,7 @@
 //! | `lab` | the lab that runs in a terminal, as in `PUT /v1/lab`; `null` after a new round |
 //! | `cleared` | when the stage was last cleared |
 //! | `scene` | the two purchases that run step by step, as in `/v1/scene` |
+//! | `audience` | the number of phones and their poll, as in `/v1/audience` |
 //! | `round` | the newest round with its progress |
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
@@ -50,11 +51,11 @@ pub(super) struct Watch {
     /// Ends the stream after this time, at most `2m`, for clients that show only complete answers.
     #[param(example = "1s")]
     end_after: Option<Wait>,
-    /// The name of a page. Its faults and its scene last while such a stream is open.
+    /// The name of a page. Its faults, its scene and its poll last while such a stream is open.
     page: Option<String>,
 }
 
-/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene` and `round`, each when it has changed, new `sales`, and `alive` once per second.
+/// Watch the shop: server-sent events `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and `round`, each when it has changed, new `sales`, and `alive` once per second.
 #[utoipa::path(
     get, path = "/v1/stream", tag = "page", params(Watch),
     responses(

@@ -27,6 +27,8 @@ pub(crate) struct Column {
     numbers: [Option<usize>; 5],
     /// The statement that the database has accepted or refused, as the service has reported it.
     sql: Option<String>,
+    /// The statement that follows the read, as the service has reported it there. Null if the read ends the purchase.
+    next_sql: Option<String>,
     #[serde(skip)]
     happened_at: [Option<Instant>; 5],
     /// When the presenter started the last step.
@@ -74,7 +76,11 @@ impl Column {
             return;
         }
         self.steps.push(step);
-        self.sql = self.sql.take().or(sql);
+        match step {
+            Step::ReadStock { available: 1.., .. } | Step::ReadKey { is_used: false } => self.next_sql = sql,
+            Step::Written | Step::RefusedToken | Step::RefusedChange => self.sql = sql,
+            _ => {}
+        }
         // The lock is released as soon as the request continues. The next holder may have it before this report is made.
         self.happened_at[position] = if position == UNLOCK { self.started_at } else { Some(at) };
     }
@@ -136,6 +142,20 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn a_read_announces_a_statement_only_if_a_write_follows() {
+        for (read, writes) in [
+            (Step::ReadStock { available: 1, version: 0 }, true),
+            (Step::ReadStock { available: 0, version: 1 }, false),
+            (Step::ReadKey { is_used: false }, true),
+            (Step::ReadKey { is_used: true }, false),
+        ] {
+            let mut column = Column { steps: vec![Step::Locked { token: None }], ..Column::default() };
+            column.reach(Report { step: read, sql: Some("update".to_owned()), waited_us: 0 }, Instant::now());
+            assert_eq!((column.next_sql.is_some(), column.sql), (writes, None), "{read:?}");
+        }
+    }
 
     #[test]
     fn steps_are_numbered_by_when_they_happened_and_not_by_when_they_were_reported() {

@@ -11,6 +11,7 @@ mod votes;
 use std::time::Instant;
 
 use axum::http::StatusCode;
+use chrono::{DateTime, Utc};
 use lock_api::Holder;
 use serde::{Deserialize, Serialize};
 use service_kit::Problem;
@@ -46,6 +47,7 @@ pub(crate) struct Scene {
     /// Each scene has its own event.
     pub(crate) event_id: EventId,
     pub(crate) setup: Setup,
+    started_at: DateTime<Utc>,
     #[schema(value_type = Vec<Column>)]
     pub(crate) columns: [Column; 2],
     /// Null if it could not be read.
@@ -53,6 +55,8 @@ pub(crate) struct Scene {
     lock: LockState,
     /// Null if they could not be read.
     pub(crate) statements: Option<Vec<Statement>>,
+    /// Whether the phones ask for a guess.
+    has_vote: bool,
     pub(crate) votes: Votes,
     /// From the audit, when both purchases have ended.
     pub(crate) result: Option<SceneResult>,
@@ -81,14 +85,16 @@ pub(crate) struct SceneResult {
 }
 
 impl Scene {
-    pub(crate) fn new(event_id: EventId, setup: Setup) -> Self {
+    pub(crate) fn new(event_id: EventId, setup: Setup, has_vote: bool, started_at: DateTime<Utc>) -> Self {
         Self {
             event_id,
             setup,
+            started_at,
             columns: Default::default(),
             row: None,
             lock: if setup.has_lock() { LockState::Unknown } else { LockState::Unused },
             statements: Some(Vec::new()),
+            has_vote,
             votes: Votes::default(),
             result: None,
         }

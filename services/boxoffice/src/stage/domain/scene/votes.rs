@@ -1,16 +1,12 @@
 //! The guesses of the audience: will the challenge succeed?
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use service_kit::Problem;
 use utoipa::ToSchema;
 
-/// Votes that one scene counts. A further vote replaces one of them, so that no client can close the vote.
-const VOTERS_MAX: usize = 2000;
-const VOTER_LEN_MAX: usize = 64;
+use crate::stage::domain::ballots::{Ballots, VOTER_LEN_MAX, closed};
 
 /// The body of `POST /v1/scene/votes`.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -30,16 +26,8 @@ pub(crate) struct Votes {
     no: usize,
     /// The vote closes as soon as the page shows what the result will be.
     pub(super) is_closed: bool,
-    /// The oldest first.
     #[serde(skip)]
-    ballots: Vec<Ballot>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Ballot {
-    voter: String,
-    guess: bool,
-    from: SocketAddr,
+    ballots: Ballots<bool>,
 }
 
 impl Votes {
@@ -49,40 +37,18 @@ impl Votes {
             return Err(Problem::invalid("/voter", format!("a voter is 1 to {VOTER_LEN_MAX} characters")));
         }
         if self.is_closed {
-            return Err(Problem::new(StatusCode::CONFLICT, "vote-closed").detail("the result is known"));
+            return Err(closed("the result is known"));
         }
-        self.ballots.retain(|ballot| ballot.voter != voter);
-        if self.ballots.len() >= VOTERS_MAX {
-            self.drop_a_vote_of_the_busiest_client();
-        }
-        self.ballots.push(Ballot { voter, guess, from });
-        self.yes = self.ballots.iter().filter(|ballot| ballot.guess).count();
-        self.no = self.ballots.len() - self.yes;
+        self.ballots.add(voter, guess, from);
+        (self.yes, self.no) = (self.ballots.count(true), self.ballots.count(false));
         Ok(())
-    }
-
-    /// Drops a vote of the address with the most votes, and there of the connection with the most. Of those it drops the newest
-    /// one with the more frequent guess. A limit per address would refuse the phones of a room, which often share one.
-    fn drop_a_vote_of_the_busiest_client(&mut self) {
-        let (mut by_address, mut by_connection) = (HashMap::new(), HashMap::new());
-        for Ballot { from, .. } in &self.ballots {
-            *by_address.entry(from.ip()).or_insert(0) += 1;
-            *by_connection.entry(*from).or_insert(0) += 1;
-        }
-        let rank = |Ballot { from, guess, .. }: &Ballot| {
-            (by_address[&from.ip()], by_connection[from], if *guess { self.yes } else { self.no })
-        };
-        // Of equal ones, this is the last.
-        let busiest = (0..self.ballots.len()).max_by_key(|&at| rank(&self.ballots[at]));
-        if let Some(at) = busiest {
-            self.ballots.remove(at);
-        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stage::domain::ballots::VOTERS_MAX;
 
     fn vote(votes: &mut Votes, voter: usize, guess: bool, from: ([u8; 4], u16)) {
         votes.add(Vote { voter: voter.to_string(), guess }, from.into()).expect("the vote is open");

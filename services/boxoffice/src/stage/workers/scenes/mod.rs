@@ -87,10 +87,11 @@ impl Scenes {
         &self,
         state: &AppState,
         setup: Setup,
+        has_vote: bool,
         owner: Option<Owner>,
     ) -> Result<(), Problem> {
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
-        let mut scene = Scene::new(event_id, setup);
+        let mut scene = Scene::new(event_id, setup, has_vote, Utc::now());
         let mut purchases = Purchases::of(&scene);
         // First, so that a shop without faults creates no event.
         purchases.advance(state, &mut scene).await?;

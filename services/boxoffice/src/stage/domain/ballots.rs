@@ -1,0 +1,79 @@
+//! One entry for each phone, in a list of limited length: the votes of a scene, the answers to a poll, the phones that joined.
+//!
+//! Phones have no accounts, so one client can invent any number of names. A full list therefore refuses no phone. It drops an
+//! entry of the client that has the most.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::net::SocketAddr;
+
+use axum::http::StatusCode;
+use service_kit::Problem;
+
+/// Entries of one list.
+pub(super) const VOTERS_MAX: usize = 2000;
+/// Characters in the name of a phone.
+pub(super) const VOTER_LEN_MAX: usize = 64;
+
+/// The oldest first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Ballots<T>(Vec<Ballot<T>>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Ballot<T> {
+    voter: String,
+    value: T,
+    from: SocketAddr,
+}
+
+impl<T> Default for Ballots<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T: Copy + Eq + Hash> Ballots<T> {
+    /// Adds an entry that has arrived on the connection `from`, in place of this voter's earlier one.
+    pub(super) fn add(&mut self, voter: String, value: T, from: SocketAddr) {
+        self.0.retain(|ballot| ballot.voter != voter);
+        if self.0.len() >= VOTERS_MAX {
+            self.drop_one_of_the_busiest_client();
+        }
+        self.0.push(Ballot { voter, value, from });
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn count(&self, value: T) -> usize {
+        self.0.iter().filter(|ballot| ballot.value == value).count()
+    }
+
+    pub(super) fn retain(&mut self, stays: impl Fn(T) -> bool) {
+        self.0.retain(|ballot| stays(ballot.value));
+    }
+
+    /// Drops an entry of the address with the most entries, and there of the connection with the most. Of those it drops the
+    /// newest one with the most frequent value. A limit per address would refuse the phones of a room, which often share one.
+    fn drop_one_of_the_busiest_client(&mut self) {
+        let (mut by_address, mut by_connection, mut by_value) =
+            (HashMap::new(), HashMap::new(), HashMap::new());
+        for Ballot { from, value, .. } in &self.0 {
+            *by_address.entry(from.ip()).or_insert(0) += 1;
+            *by_connection.entry(*from).or_insert(0) += 1;
+            *by_value.entry(*value).or_insert(0) += 1;
+        }
+        let rank = |Ballot { from, value, .. }: &Ballot<T>| {
+            (by_address[&from.ip()], by_connection[from], by_value[value])
+        };
+        // Of equal ones, this is the last.
+        if let Some(at) = (0..self.0.len()).max_by_key(|&at| rank(&self.0[at])) {
+            self.0.remove(at);
+        }
+    }
+}
+
+pub(super) fn closed(why: &str) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "vote-closed").detail(why)
+}

@@ -1,0 +1,79 @@
+//! The audience: the presenter asks a question, and the phones answer it.
+
+use std::time::Instant;
+
+use axum::extract::State;
+use axum::http::header;
+use axum::response::IntoResponse;
+use axum::{Extension, Json};
+use chrono::Utc;
+use serde::Deserialize;
+use service_kit::{ApiJson, ApiQuery, Problem, Remote};
+use utoipa::IntoParams;
+
+use super::connection;
+use crate::stage::domain::pages::ForPage;
+use crate::stage::domain::poll::{AudienceView, PollAnswer, Question};
+use crate::stage::state::Stage;
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Join {
+    /// A random name. That phone counts as joined for two minutes.
+    #[param(min_length = 1, max_length = 64, example = "example-phone")]
+    phone: Option<String>,
+}
+
+/// Show the number of phones, and their question.
+#[utoipa::path(
+    get, path = "/v1/audience", tag = "audience", operation_id = "show_audience", params(Join),
+    responses((status = 200, body = AudienceView, description = "The phones, and the poll if there is one"))
+)]
+pub(super) async fn show(
+    State(stage): State<Stage>,
+    remote: Option<Extension<Remote>>,
+    ApiQuery(Join { phone }): ApiQuery<Join>,
+) -> Result<impl IntoResponse, Problem> {
+    let mut audience = stage.audience();
+    if let Some(phone) = phone {
+        audience.join(phone, connection(remote), Instant::now())?;
+    }
+    Ok(([(header::CACHE_CONTROL, "no-store")], Json(audience.view())))
+}
+
+/// Ask the phones a question, close it, or name its right option.
+#[utoipa::path(
+    put, path = "/v1/poll", tag = "audience", operation_id = "ask_poll", params(ForPage),
+    request_body(content = Question, example = json!({
+        "id": "example-poll", "question": "How many of 10 seats are sold?", "options": ["10", "More than 10"]
+    })),
+    responses((status = 200, body = AudienceView, description = "The phones get it with their next request"))
+)]
+pub(super) async fn ask(
+    State(stage): State<Stage>,
+    ApiQuery(page): ApiQuery<ForPage>,
+    ApiJson(question): ApiJson<Question>,
+) -> Result<Json<AudienceView>, Problem> {
+    let mut audience = stage.audience();
+    audience.ask(question, page.owner(), Utc::now())?;
+    Ok(Json(audience.view()))
+}
+
+/// Answer the poll.
+#[utoipa::path(
+    post, path = "/v1/poll/answers", tag = "audience", operation_id = "answer_poll",
+    request_body(content = PollAnswer, example = json!({"poll": "example-poll", "phone": "example-phone", "option": 1})),
+    responses(
+        (status = 200, body = AudienceView, description = "The answer is counted"),
+        (status = 409, description = "`vote-closed`"),
+    )
+)]
+pub(super) async fn answer(
+    State(stage): State<Stage>,
+    remote: Option<Extension<Remote>>,
+    ApiJson(answer): ApiJson<PollAnswer>,
+) -> Result<Json<AudienceView>, Problem> {
+    let mut audience = stage.audience();
+    audience.answer(answer, connection(remote))?;
+    Ok(Json(audience.view()))
+}

@@ -1,0 +1,156 @@
+//! Polls over HTTP: those of the presenter, and those of a lab.
+
+use std::time::Duration;
+
+use boxoffice::Config;
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+use service_kit::{PresenterArgs, Secret};
+
+use crate::stub::{Door, config};
+
+async fn send(request: RequestBuilder) -> (u16, Value) {
+    let response = request.send().await.expect("an answer");
+    (response.status().as_u16(), response.json().await.unwrap_or_default())
+}
+
+fn with(mut body: Value, fields: Value) -> Value {
+    body.as_object_mut().expect("an object").extend(fields.as_object().expect("an object").clone());
+    body
+}
+
+fn question(fields: Value) -> Value {
+    with(json!({"id": "sold", "question": "How many?", "options": ["9", "10", "11"]}), fields)
+}
+
+async fn ask(door: &Door, fields: Value) -> (u16, Value) {
+    send(door.http.put(door.url("/v1/poll")).json(&question(fields))).await
+}
+
+async fn answer(door: &Door, poll: &str, phone: &str, option: usize) -> u16 {
+    let body = json!({"poll": poll, "phone": phone, "option": option});
+    send(door.http.post(door.url("/v1/poll/answers")).json(&body)).await.0
+}
+
+async fn poll(door: &Door) -> Value {
+    door.json("/v1/audience").await["poll"].take()
+}
+
+/// Shows a lab, and returns its poll.
+async fn show_lab(door: &Door, fields: Value) -> Value {
+    let lab = with(json!({"title": "Lab 1", "question": "How many?", "guesses": ["10", "11"]}), fields);
+    assert_eq!(send(door.http.put(door.url("/v1/lab")).json(&lab)).await.0, 204);
+    poll(door).await
+}
+
+#[tokio::test]
+async fn the_tally_is_hidden_until_the_right_option_is_known() {
+    let door = Door::open(config()).await;
+    let asked = ask(&door, json!({"why": "A race."})).await.1["poll"].take();
+    assert_eq!(json!([asked["is_closed"], asked["tally"], asked["why"]]), json!([false, null, null]));
+    for (phone, option) in [("phone-a", 0), ("phone-b", 2), ("phone-a", 1)] {
+        door.get(&format!("/v1/audience?phone={phone}")).await;
+        assert_eq!(answer(&door, "sold", phone, option).await, 200);
+    }
+    let open = with(asked, json!({"answered": 2}));
+    let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
+    let message = stream.split("event: audience\ndata: ").nth(1).and_then(|rest| rest.lines().next());
+    let message: Value = serde_json::from_str(message.expect("a message")).expect("JSON");
+    assert_eq!(message, json!({"phones": 2, "poll": open}));
+
+    let closed = with(open, json!({"is_closed": true}));
+    assert_eq!(ask(&door, json!({"is_closed": true})).await.1["poll"], closed);
+    assert_eq!(answer(&door, "sold", "late", 2).await, 409);
+    ask(&door, json!({"right": 2, "why": "A race."})).await;
+    assert_eq!(answer(&door, "sold", "late", 2).await, 409);
+    assert_eq!(poll(&door).await, with(closed, json!({"right": 2, "why": "A race.", "tally": [0, 1, 1]})));
+}
+
+#[tokio::test]
+async fn answers_count_only_for_their_own_poll() {
+    let door = Door::open(config()).await;
+    assert_eq!(answer(&door, "sold", "a", 2).await, 409);
+    for other in [json!({"options": ["yes", "no"]}), json!({"id": "next"})] {
+        ask(&door, json!({})).await;
+        assert_eq!(answer(&door, "sold", "a", 2).await, 200);
+        assert_eq!(ask(&door, other).await.1["poll"]["answered"], 0);
+    }
+    assert_eq!(answer(&door, "sold", "a", 2).await, 409);
+    door.get("/v1/audience?phone=a").await;
+    send(door.http.delete(door.url("/v1/stage"))).await;
+    assert_eq!(door.json("/v1/audience").await, json!({"phones": 1, "poll": null}));
+}
+
+#[tokio::test]
+async fn a_request_beyond_a_limit_changes_nothing() {
+    let door = Door::open(config()).await;
+    let (status, before) = ask(&door, json!({"question": "é".repeat(500)})).await;
+    assert_eq!(status, 200);
+    for (pointer, fields) in [
+        ("/id", json!({"id": ""})),
+        ("/question", json!({"question": "x".repeat(501)})),
+        ("/options", json!({"options": ["one"]})),
+        ("/options", json!({"options": vec!["x"; 7]})),
+        ("/options/1", json!({"options": ["x", "x".repeat(201)]})),
+        ("/right", json!({"right": 3})),
+        ("/why", json!({"why": "x".repeat(1001)})),
+    ] {
+        let (status, problem) = ask(&door, fields).await;
+        assert_eq!((status, &problem["errors"][0]["pointer"]), (400, &json!(pointer)));
+    }
+    assert_eq!(answer(&door, "sold", "a", 3).await, 400);
+    for phone in [String::new(), "x".repeat(65)] {
+        assert_eq!(answer(&door, "sold", &phone, 0).await, 400);
+        assert_eq!(door.get(&format!("/v1/audience?phone={phone}")).await.status(), 400);
+    }
+    assert_eq!(door.json("/v1/audience").await, before);
+}
+
+#[tokio::test]
+async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
+    let presenter = PresenterArgs { presenter_token: Secret::new("token") };
+    let door = Door::open(Config { presenter, ..config() }).await;
+    for (token, check, asking) in [("guess", 401, 401), ("token", 204, 200)] {
+        assert_eq!(send(door.http.get(door.url("/v1/presenter")).bearer_auth(token)).await.0, check);
+        let request = door.http.put(door.url("/v1/poll")).json(&question(json!({})));
+        assert_eq!(send(request.bearer_auth(token)).await.0, asking);
+    }
+    assert_eq!(answer(&door, "sold", "a", 0).await, 200);
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
+    let door = Door::open(config()).await;
+    let request = door.http.put(door.url("/v1/poll?page=closed")).json(&question(json!({})));
+    assert_eq!(send(request).await.0, 200);
+    let has_ended = async || poll(&door).await.is_null().then_some(());
+    testkit::eventually(Duration::from_secs(60), "the poll has ended", has_ended).await;
+}
+
+#[tokio::test]
+async fn each_run_of_a_lab_is_one_poll_whose_result_comes_from_the_run() {
+    let door = Door::open(config()).await;
+    for (right, tally) in [(json!(1), json!([0, 1])), (Value::Null, Value::Null)] {
+        let open = show_lab(&door, json!({})).await;
+        let id = open["id"].as_str().expect("an id");
+        assert!(id.starts_with("lab-") && open["answered"] == 0, "{open}");
+        assert_eq!(answer(&door, id, "a", 1).await, 200);
+        show_lab(&door, json!({"is_running": true})).await;
+        assert_eq!(answer(&door, id, "late", 1).await, 409);
+        let result = json!({"right": right, "why": "A race."});
+        let expected = with(open, json!({"answered": 1, "is_closed": true, "tally": tally}));
+        assert_eq!(show_lab(&door, result.clone()).await, with(expected, result));
+    }
+    assert!(show_lab(&door, json!({"guesses": []})).await.is_null());
+}
+
+#[tokio::test]
+async fn a_round_closes_the_poll_of_a_lab_and_keeps_it_for_the_result() {
+    let door = Door::open(config()).await;
+    let open = show_lab(&door, json!({})).await;
+    let round = json!({"strategy": "none", "capacity": 1, "buyers": 2});
+    assert_eq!(send(door.http.post(door.url("/v1/rounds")).json(&round)).await.0, 202);
+    assert_eq!(poll(&door).await["is_closed"], true);
+    assert_eq!(show_lab(&door, json!({"right": 0})).await["id"], open["id"]);
+}
