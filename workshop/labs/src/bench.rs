@@ -1,6 +1,5 @@
 //! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate lock nodes, print tables.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -19,6 +18,7 @@ use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 
 use crate::page::Page;
+use crate::projector::{self, Findings, Part};
 use crate::words::{self, Word};
 use crate::{LabArgs, OwnShop, StartShop, terminal};
 
@@ -31,6 +31,8 @@ pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 pub(crate) const TRIES: u32 = 5;
 /// Timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(40);
+/// How long the shop may take to say whether it has `/explore`.
+const LINK_WITHIN: Duration = Duration::from_secs(2);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
 const LAST_LOOK: Duration = Duration::from_millis(500);
 /// How long to wait until all purchases have ended, or until the lock cluster has a leader again.
@@ -46,24 +48,12 @@ pub(crate) struct Bench {
     headers: HeaderMap,
     /// The front door whose page shows the lab.
     stage: Peer,
-    /// The first table that the lab printed. The page shows it.
-    result: OnceLock<Vec<Vec<String>>>,
+    pub(crate) findings: Findings,
     /// The shop that was started for this lab, and the folder of its data.
     pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
     has_isolated: AtomicBool,
     /// For all programs that the lab starts.
     pub(crate) tether: Tether,
-}
-
-/// What the page shows of a lab.
-pub(crate) enum Part<'a> {
-    Question,
-    /// The live log of the lock nodes.
-    Log,
-    /// The first table, the right answer, and the explanation.
-    Result {
-        verdict: &'a str,
-    },
 }
 
 impl Bench {
@@ -86,18 +76,12 @@ impl Bench {
         };
         let peer = |url: &String| Peer::new(&http_client(), "the shop", std::slice::from_ref(url), TIMEOUT);
         let stage = target.as_ref().unwrap_or(&url);
-        outln!(
-            "{} {}/{}",
-            say(words::WATCH),
-            input::without_password(stage),
-            ["", "?lang=es"][args.lang as usize]
-        );
+        outln!("{} {}", say(words::WATCH), link(stage, args.lang).await);
         let (door, stage) = (peer(&url)?, peer(stage)?);
         let authorization = args.presenter.authorization()?;
         let headers = authorization.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
         let shop = Shop::new(&url)?.authorized(authorization);
         let has_isolated = AtomicBool::new(false);
-        let result = OnceLock::new();
         let bench = Self {
             lang: args.lang,
             shop,
@@ -106,7 +90,7 @@ impl Bench {
             door,
             headers,
             stage,
-            result,
+            findings: Findings::default(),
             own,
             has_isolated,
             tether: Tether::new()?,
@@ -135,17 +119,14 @@ impl Bench {
     }
 
     /// Shows a part of the lab on the page.
-    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part<'_>) -> Result<(), CallError> {
-        let mut lab = json!({ "title": title, "question": page.question, "guesses": page.guesses });
-        match part {
-            Part::Question => {}
-            Part::Log => lab["shows_log"] = json!(true),
-            Part::Result { verdict } => {
-                lab["result"] = json!(self.result.get());
-                lab["why"] = json!(format!("{verdict} {}", page.why));
+    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part) -> Result<(), CallError> {
+        let lab = projector::body(title, page, part, &self.findings, self.lang);
+        match self.send(self.stage.put("/v1/lab").json(&lab)).await {
+            Err(error) if error.slug() == "invalid-request" => {
+                self.send(self.stage.put("/v1/lab").json(&projector::for_older_shop(lab))).await
             }
+            shown => shown,
         }
-        self.send(self.stage.put("/v1/lab").json(&lab)).await
     }
 
     /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page shows it.
@@ -264,9 +245,16 @@ impl Bench {
 
     /// Prints a table. The first row has the heads.
     pub(crate) fn table(&self, rows: &[Vec<String>]) {
-        self.result.get_or_init(|| rows.to_vec());
+        self.findings.table.get_or_init(|| rows.to_vec());
         outln!("\n{}", terminal::table(rows));
     }
+}
+
+/// Returns the address of the page that shows the labs. An older shop has it at `/`.
+async fn link(door: &str, lang: Lang) -> String {
+    let response = http_client().head(format!("{door}/explore")).timeout(LINK_WITHIN).send().await;
+    let path = if response.is_ok_and(|response| response.status() == 404) { "" } else { "explore" };
+    format!("{}/{path}{}", input::without_password(door), ["", "?lang=es"][lang as usize])
 }
 
 /// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page does.

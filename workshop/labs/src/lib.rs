@@ -10,6 +10,7 @@
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal` | prints paragraphs and tables, and reads the guess |
 //! | `bench` | the shop of a lab, and what labs do with it |
+//! | `projector` | what the shop's page and the phones show of a lab |
 //! | `stepper` | runs a purchase step by step |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
@@ -23,6 +24,7 @@ mod orders;
 mod own_shop;
 mod page;
 mod paused;
+mod projector;
 mod race;
 mod stepper;
 mod terminal;
@@ -37,9 +39,10 @@ use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
-use bench::{Bench, Part};
+use bench::Bench;
 pub use own_shop::{OwnShop, StartShop};
 use page::Page;
+use projector::Part;
 
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
@@ -154,12 +157,10 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
             None if args.is_interactive() => terminal::ask(say(words::YOUR_GUESS), guesses).await?,
             guess => guess,
         };
-        if number == 4 {
-            bench.show(&title, &page, Part::Log).await?;
-        }
+        bench.show(&title, &page, Part::Experiment { shows_log: number == 4 }).await?;
         let right = play(number, &bench, &page).await?;
+        bench.show(&title, &page, Part::Result(right)).await?;
         let verdict = verdict(&page, guess, right, lang);
-        bench.show(&title, &page, Part::Result { verdict: &verdict }).await?;
         outln!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
         let lab = plan::Part::Lab(number);
         outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program(), lang));

@@ -81,7 +81,8 @@ mod tests {
                     "{name}: title"
                 );
                 assert!(page.question.ends_with('?'), "{name}: the question is {:?}", page.question);
-                assert!(page.guesses.len() >= 2, "{name}: the guesses are {:?}", page.guesses);
+                assert!((2..=6).contains(&page.guesses.len()), "{name}: the guesses are {:?}", page.guesses);
+                assert!(page.question.len() <= 500 && page.why.len() <= 800, "{name}: too long for a poll");
                 let ends = page.why.split_whitespace().filter(|word| word.ends_with(['.', '?', '!']));
                 assert!((1..=5).contains(&ends.count()), "{name}: one to five sentences: {}", page.why);
                 assert!(page.commands.contains(FUNCTIONS), "{name}: no commands");

@@ -4,8 +4,9 @@
 //! and then only the row's version refuses his. All tokens, numbers and statements that the lab prints come from the shop.
 
 use buyers::Plan;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use kit_output::outln;
+use serde_json::json;
 use ticketing_types::Strategy;
 use ticketing_types::stepping::Step;
 
@@ -13,7 +14,7 @@ use crate::bench::Bench;
 use crate::page::Page;
 use crate::stepper::{Stepper, wait_for_all};
 use crate::words::*;
-use crate::{RightGuess, terminal};
+use crate::{RightGuess, projector, terminal};
 
 const ANA: usize = 0;
 const BEN: usize = 1;
@@ -39,24 +40,29 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
     let buyers_of = |plan: &Plan| [0, 1].map(|buyer| Stepper::new(plan.burst_order(buyer)));
     let mut buyers: Vec<_> = plans.iter().map(buyers_of).collect();
     let steps = play(bench, &mut buyers).await?;
-    // The last sale has the check, and Ben still waits behind its write.
-    let sql = buyers[SALES.len() - 1][BEN].sql(bench).await;
+    // In each sale, Ben still waits behind his write.
+    let sql = join_all(buyers.iter().map(|pair| pair[BEN].sql(bench))).await;
     let answers = try_join_all(buyers.into_iter().flatten().map(|buyer| buyer.finish(bench))).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), bench.say(REFUSED_BY)]];
-    let mut results = Vec::new();
+    let (mut results, mut scenes) = (Vec::new(), Vec::new());
     for (at, (name, ..)) in SALES.into_iter().enumerate() {
         let [ana, ben] = [ANA, BEN]
             .map(|buyer| answers[2 * at + buyer].as_ref().map_or(bench.say(UNKNOWN), |it| bench.outcome(it)));
         rows.push(vec![bench.say(name), ana, ben, bench.say(refused_by(&steps[at]))]);
-        results.push((bench.audit(&plans[at]).await?.sold, refused_by(&steps[at])));
+        let audit = bench.audit(&plans[at]).await?;
+        results.push((audit.sold, refused_by(&steps[at])));
+        let scene = projector::scene(&plans[at], &steps[at], sql[at].as_deref(), &answers[2 * at..], &audit);
+        scenes.extend(scene.map(|scene| json!({ "title": bench.say(name), "scene": scene })));
     }
+    bench.findings.scenes.get_or_init(|| scenes);
     bench.table(&rows);
     let say = |word| bench.say(word);
     for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {
         outln!("\n{} ({}):\n{}", say(STEPS), say(name), terminal::table(&timeline(steps, say)));
     }
-    outln!("\n{}", statement(sql.as_deref(), page, say));
+    // The last sale has the check.
+    outln!("\n{}", statement(sql[SALES.len() - 1].as_deref(), page, say));
     Ok((results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)]).then_some(3))
 }
 

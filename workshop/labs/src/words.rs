@@ -15,6 +15,7 @@ words! {
     GUESSED_RIGHT: "Your guess was right. The answer is", "Acertaste. La respuesta es la";
     GUESSED_WRONG: "Your guess was wrong. The right answer is", "No acertaste. La respuesta correcta es la";
     RIGHT_ANSWER: "The right answer is", "La respuesta correcta es la";
+    RIGHT_ON_PAGE: "The right answer is:", "La respuesta correcta es:";
     NO_SUCH_GUESS: "--guess is a number from 1 to", "--guess es un número del 1 al";
     STARTING: "Starting a shop on free ports, with its data in a temporary folder …",
         "Iniciando una tienda en puertos libres, con sus datos en una carpeta temporal …";
@@ -65,9 +66,9 @@ words! {
     ANA_FIRST: "no check, Ana writes first", "sin control, Ana escribe antes";
     BEN_FIRST_CHECKED: "checked, Ben writes first", "con control, Ben escribe antes";
     ANA_FIRST_CHECKED: "checked, Ana writes first", "con control, Ana escribe antes";
-    KEY_LOCK: "with a lock on the key", "con un bloqueo de la clave";
-    FRESH_KEY: "a new key for each try", "una clave nueva en cada intento";
-    STABLE_KEY: "the same key for each try", "la misma clave en cada intento";
+    KEY_LOCK: "with a lock on the purchase key", "con un bloqueo de la clave de compra";
+    FRESH_KEY: "a new payment key for each try", "una clave de pago nueva en cada intento";
+    STABLE_KEY: "the same payment key for each try", "la misma clave de pago en cada intento";
     CONDITION: "Ana, with the condition", "Ana, con la condición";
     BEN_LOCKS: "Ben, with the lock", "Ben, con el bloqueo";
     RECONNECTED: "the nodes reconnect", "los nodos se reconectan";
@@ -110,10 +111,10 @@ words! {
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
-    BEFORE_RECONNECTING: "Look at the log on the page: the last entries of the isolated node stay hollow. Press Enter to reconnect it.",
-        "Mira el registro en la página: las últimas entradas del nodo aislado siguen huecas. Pulsa Enter para reconectarlo.";
-    AFTER_RECONNECTING: "The entries of the new leader replace them. Press Enter for the answer.",
-        "Las entradas del líder nuevo las reemplazan. Pulsa Enter para ver la respuesta.";
+    BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated node stays dashed. Press Enter to reconnect it.",
+        "Mira el registro en la página: la entrada nueva del nodo aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
+    AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",
+        "Una entrada del líder nuevo la reemplaza. Pulsa Enter para ver la respuesta.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";

@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 use exercises::Lang;
 use exercises::plan::Part;
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 use service_kit::Secret;
 
 use crate::support::AllInOne;
@@ -66,8 +66,8 @@ async fn shows_its_race(args: &'static [&'static str]) -> String {
     said
 }
 
-/// Reads the stream of the page until it has this text.
-async fn page_receives(shop: &AllInOne, text: &str) {
+/// Reads the stream of the page until it has this text, and returns what it has read.
+async fn page_receives(shop: &AllInOne, text: &str) -> String {
     let mut stream = shop.door.request(Method::GET, "/v1/stream").send().await.unwrap();
     let mut received = Vec::new();
     let reading = async {
@@ -76,6 +76,7 @@ async fn page_receives(shop: &AllInOne, text: &str) {
         }
     };
     tokio::time::timeout(WITHIN, reading).await.expect(text);
+    String::from_utf8_lossy(&received).into_owned()
 }
 
 #[test]
@@ -112,9 +113,12 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader()
 }
 
 #[thorough::only]
-#[test]
-fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
-    let said = shows_its_effect(&["5"]);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
+    let (shop, url) = guarded_shop().await;
+    let said = shows_its_effect(&["5", "--target", &url]);
+    let received = page_receives(&shop, "event: audience").await;
+    shop.stop().await;
     assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
     assert!(said.contains("checked, Ben writes first sold out ticket the token"));
     assert!(said.contains("checked, Ana writes first ticket sold out the version"));
@@ -137,6 +141,7 @@ fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
         tokens.push([ana, ben]);
     }
     assert!(tokens.len() == 2 && tokens[0] != tokens[1], "each sale has its own tokens: {tokens:?}");
+    assert_scenes_of_lab_5(&received, &tokens);
 
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../workshop/labs/en/lab-05.md");
     let page = std::fs::read_to_string(page).unwrap();
@@ -144,6 +149,26 @@ fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
     assert!(said.contains(&format!("The shop ran it for the checked writes: {sql} Save")), "{sql}");
+}
+
+/// Checks that the page has received the four sales, and the last two with the tokens that the lab has printed.
+fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
+    let lab = received.split("event: lab\ndata: ").nth(1).unwrap().lines().next().unwrap();
+    let lab: Value = serde_json::from_str(lab).unwrap();
+    let sales = [(0, "written", 2), (1, "written", 2), (0, "refused_token", 1), (1, "refused_change", 1)];
+    for (at, (last_buyer, write, sold)) in sales.into_iter().enumerate() {
+        let (scene, is_checked) = (&lab["scenes"][at]["scene"], at >= 2);
+        let last = &scene["columns"][last_buyer];
+        assert_eq!(
+            json!([last["numbers"][2], last["steps"][2]["step"], scene["result"]["sold"]]),
+            json!([6, write, sold])
+        );
+        assert_eq!(last["sql"].as_str().unwrap().ends_with("$version_read"), is_checked, "{scene}");
+        if is_checked {
+            let shown = [0, 1].map(|buyer| scene["columns"][buyer]["steps"][0]["token"].as_u64().unwrap());
+            assert_eq!(shown, tokens[at - 2]);
+        }
+    }
 }
 
 #[test]
@@ -206,7 +231,7 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
 #[test]
 fn lab_12_charges_a_double_click_twice_without_the_lock_and_leads_to_lab_6() {
     let said = shows_its_effect(&["12"]);
-    assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the key 1 × 49.00 EUR 1"));
+    assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1"));
     assert!(said.contains("The right answer is 2: 98 €."));
     assert!(said.ends_with("Next: last-ticket exercise 5 In the plan for 90 minutes: last-ticket lab 6"));
 }
@@ -246,9 +271,12 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
 async fn the_page_of_the_target_shows_the_result() {
     let suite = AllInOne::on_sqlite().await;
     let target = format!("127.0.0.1:{}", suite.door.ports().front_door);
-    tokio::task::spawn_blocking(move || shows_its_effect(&["6", "--target", &target])).await.unwrap();
-    page_receives(&suite, r#"["the same key for each try","ticket","1 × 49.00 EUR"]"#).await;
-    page_receives(&suite, "The right answer is 2: 98 €.").await;
+    let link = format!("http://{target}/explore ");
+    let lab = move || shows_its_effect(&["6", "--guess", "1", "--target", &target]);
+    assert!(tokio::task::spawn_blocking(lab).await.unwrap().contains(&link));
+    assert_eq!(suite.door.get("/v1/audience").await.body["poll"]["right"], 1);
+    page_receives(&suite, r#"["the same payment key for each try","ticket","1 × 49.00 EUR"]"#).await;
+    page_receives(&suite, r#""why":"The right answer is: 98 €."#).await;
     suite.stop().await;
 }
 

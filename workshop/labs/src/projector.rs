@@ -1,0 +1,131 @@
+//! What a lab sends to the shop's page (`PUT /v1/lab`). The shop also asks the phones the lab's question.
+
+use std::sync::OnceLock;
+
+use buyers::{Answer, Plan};
+use exercises::Lang;
+use serde_json::{Value, json};
+use ticketing_types::audit::AuditReport;
+use ticketing_types::stepping::Step;
+
+use crate::RightGuess;
+use crate::page::Page;
+use crate::words::{NOT_SEEN, RIGHT_ON_PAGE};
+
+/// The fields that a shop without polls refuses.
+const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
+
+/// What the page shows of a lab.
+pub(crate) enum Part {
+    Question,
+    /// The phones can no longer answer. The page shows the question, or the live log of the lock nodes.
+    Experiment {
+        shows_log: bool,
+    },
+    /// The findings, the right answer, and the explanation.
+    Result(RightGuess),
+}
+
+/// What the page shows of an experiment that has ended.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The first table that the lab printed.
+    pub(crate) table: OnceLock<Vec<Vec<String>>>,
+    /// The sales that ran step by step, each with its title.
+    pub(crate) scenes: OnceLock<Vec<Value>>,
+}
+
+/// Returns the body that shows this part.
+pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, lang: Lang) -> Value {
+    let mut lab = json!({ "title": title, "question": page.question, "guesses": page.guesses });
+    match part {
+        Part::Question => {}
+        Part::Experiment { shows_log } => {
+            lab["is_running"] = json!(true);
+            lab["shows_log"] = json!(shows_log);
+        }
+        Part::Result(right) => {
+            lab["result"] = json!(findings.table.get());
+            lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
+            lab["right"] = json!(right.map(|number| number - 1));
+            lab["why"] = json!(format!("{} {}", verdict(page, right, lang), page.why));
+        }
+    }
+    lab
+}
+
+/// Names the right answer without its number, because the page has letters. Each phone judges its own guess.
+fn verdict(page: &Page, right: RightGuess, lang: Lang) -> String {
+    match right.and_then(|number| page.guesses[number - 1].split_once(". ")) {
+        Some((_, answer)) => format!("{} {answer}.", RIGHT_ON_PAGE[lang as usize]),
+        None => NOT_SEEN[lang as usize].to_owned(),
+    }
+}
+
+/// Returns the body for a shop that has no polls.
+pub(crate) fn for_older_shop(mut lab: Value) -> Value {
+    if let Some(fields) = lab.as_object_mut() {
+        fields.retain(|name, _| !NEWER_FIELDS.contains(&name.as_str()));
+    }
+    lab
+}
+
+/// Returns a sale of lab 5 in the shape of `GET /v1/scene`, or `None` if the shop has not reported each step.
+///
+/// `steps` has the buyer of each step, 0 or 1. The lab does not watch the last two steps, the unlock and the charge.
+pub(crate) fn scene(
+    plan: &Plan,
+    steps: &[(usize, Option<Step>)],
+    sql: Option<&str>,
+    answers: &[Option<Answer>],
+    audit: &AuditReport,
+) -> Option<Value> {
+    let column = |buyer: usize| {
+        let (mut own, mut numbers) = (Vec::new(), [None; 5]);
+        for (number, &(_, step)) in (1_u32..).zip(steps).filter(|(_, (of, _))| *of == buyer) {
+            let step = step?;
+            numbers[step.position()] = Some(number);
+            own.push(step);
+        }
+        let answer = answers[buyer].as_ref()?;
+        let answer =
+            if answer.is_completed() { "ticket" } else { answer.slug.as_deref().unwrap_or("pending") };
+        // The second buyer has got the lock while the first was inside the critical section.
+        let keep_alive = if buyer == 0 { "expired" } else { "normal" };
+        Some(json!({
+            "started": numbers.len(), "steps": own, "numbers": numbers, "sql": sql, "next_sql": sql,
+            "keep_alive": keep_alive, "loses_reply": false, "answer": answer,
+        }))
+    };
+    Some(json!({
+        "event_id": audit.event_id,
+        "setup": { "challenge": "sell-twice", "protection": plan.strategy, "payment_key": plan.payment_key() },
+        "columns": [column(0)?, column(1)?],
+        "row": null, "lock": { "state": "unknown" }, "statements": null,
+        "result": { "sold": audit.sold, "oversold": audit.oversold, "double_charged": audit.double_charged },
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn body_of(part: Part) -> Value {
+        body("Lab 1", &Page::read(1, Lang::En), part, &Findings::default(), Lang::En)
+    }
+
+    #[test]
+    fn a_run_without_its_effect_names_no_right_answer() {
+        assert_eq!(body_of(Part::Result(Some(1)))["right"], 0);
+        assert!(body_of(Part::Result(None))["right"].is_null());
+    }
+
+    #[test]
+    fn an_older_shop_gets_only_the_fields_that_it_knows() {
+        let known = ["title", "question", "guesses", "result", "why", "shows_log"];
+        for part in [Part::Experiment { shows_log: false }, Part::Result(Some(1))] {
+            let lab = for_older_shop(body_of(part));
+            assert!(lab.as_object().unwrap().keys().all(|name| known.contains(&name.as_str())), "{lab}");
+        }
+    }
+}
