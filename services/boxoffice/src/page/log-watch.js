@@ -146,9 +146,11 @@ export class LogWatch {
     const began = this.askers.saleBegan(all);
     const { chosen, isFolded } = choose(entries.filter(({ index, committed }) => index > began && (committed || own !== "stuck")), stuck);
     if (own && stuck) chosen.splice(chosen.filter(({ term }) => term <= stuck.term).length, 0, stuck);
+    // A node that is cut off does not have the releases that the others have committed since.
+    const ended = unclearTokens(entries.filter(({ committed }) => committed)).filter((token) => this.#ended.includes(token));
     return chosen.map((entry) => {
       const [kind, token] = [kindOf(entry), entry.action?.token ?? 0];
-      const isFree = hasEnd(entry, entries) || this.#ended.includes(token);
+      const isFree = hasEnd(entry, entries) || ended.includes(token);
       return {
         index: entry.index,
         kind,
