@@ -14,7 +14,8 @@ export async function checkLane(shop, page, strategy) {
   await shows(page, `${lane} .status`, isKept ? /^Every ticket has its own seat/ : broken);
   await eventually(async () => {
     const count = (selector) => page.locator(`${lane} ${selector}`).count();
-    assert.deepEqual([await count(".seat"), await count(":is(.taken, .pile > g)")], [audit.capacity, audit.sold]);
+    // Each ticket is one figure: on a seat, in a pile, or among those whose seat is not known.
+    assert.deepEqual([await count(".seat"), await count(":is(.taken, .pile > g, .standing .ochre > g > g)")], [audit.capacity, audit.sold]);
     const finding = await page.textContent(`${lane} .finding`);
     assert.equal(parseInt(finding) || 0, audit.oversold || (await count(".shared")), finding);
   });

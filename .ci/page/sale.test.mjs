@@ -7,7 +7,7 @@ import { checkEmpty, checkLane } from "./audited.mjs";
 import { openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkHalves } from "./halves.mjs";
-import { checkLayout } from "./layout.mjs";
+import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 
 const NAMES = ["<b>Ana", "María Fernanda Gutiérrez"];
@@ -79,6 +79,7 @@ test("seats and money", (t) => withShop(async ({ shop, visit, present }) => {
     await shows(page, "#score-rows th", ["atomic", "process", "raft", "none"]);
     await shows(page, "#score-rows tr:first-child td", [100, 10, 10, 0, "pass"]);
     await checkScreens("scores");
+    await checkAccessibility(page);
   });
 
   await t.test("a sale to the room shows whole names, as text", async () => {

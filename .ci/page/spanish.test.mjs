@@ -11,7 +11,7 @@ const SOURCE = new URL("../../services/boxoffice/src/", import.meta.url);
 const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
 const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 /** The same in both languages. */
-const SAME = ["Last Ticket", "API", "ES", "No", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "English", "Español"];
+const SAME = ["Last Ticket", "API", "ES", "No", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "Ticket Sans", "A", "B", "English", "Español"];
 
 test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
   const page = await visit(`/explore?lang=es#token=${shop.token}`);
@@ -25,8 +25,8 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
 
   await t.test("every text of the HTML and of the code has a translation", async () => {
     const texts = [];
-    // The talk has its own file for each language.
-    for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk).*\.(html|js)$/.test(name))) {
+    // The script of the talk has its own file for each language.
+    for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk\/script).*\.(html|js)$/.test(name))) {
       const text = read(`page/${name}`);
       if (name.endsWith(".html")) {
         const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");

@@ -106,7 +106,9 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
   });
 
   await t.test("the page says when the shop has stopped, except beside a lab's result, and continues when it is back", async () => {
-    await shop.call("PUT", "/v1/lab", { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"], result: [["buyer"], ["Ana"]], why: "She was first." });
+    const lab = { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] };
+    await shop.call("PUT", "/v1/lab", { ...lab, result: [["buyer"], ["Ana"]], why: "She was first." });
+    await openTab(page, "Lab");
     await shows(page, "#lab td", "Ana");
     await shop.stop();
     await page.locator("#chip-stream.bad").waitFor({ state: "attached" });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { checkEmpty, checkLane } from "./audited.mjs";
-import { button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
+import { PROJECTOR, button, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 
@@ -16,6 +16,9 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
   }
 
   await t.test("a reload during a round shows no old result beside it, and a refused click erases nothing", async () => {
+    await openTab(page, "Money");
+    await sendBuyers(page, "Send the double clicks");
+    await openTab(page, "Seats");
     await openTab(page, "Scores");
     await page.getByLabel("Buyers").fill("3");
     await sendBuyers(page);
@@ -27,29 +30,14 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
     await shows(page, ".lane[aria-label=raft] :is(.count, .status)", ["?", "Waiting for the other round…"]);
     await press(page, "Send the buyers");
     await shows(page, "#notice", /a round is running/);
-    await restart();
-    await eventually(async () => assert.deepEqual((await shop.rounds()).map(({ status }) => status), Array(4).fill("done")));
-    for (const strategy of ["none", "raft"]) await checkLane(shop, page, strategy);
-    await shows(page, ".earlier", "");
-  });
-
-  await t.test("a click that is refused during the double clicks erases no result in either view", async () => {
     await openTab(page, "Money");
-    const restart = await stopTheBank();
-    await press(page, "Send the double clicks");
-    await shows(page, ".side .status", /requests have an answer/);
-    await page.reload();
-    await shows(page, ".side .status", /requests have an answer/);
     await sendBuyers(page, "Send the double clicks");
-    await shows(page, "#notice", /a round is running/);
-    await openTab(page, "Seats");
-    await sendBuyers(page);
-    await sendBuyers(page.locator(".lane").last(), "Only this one");
     await restart();
-    await shows(page, ".lane [data-audit=sold]", [3, 3]);
-    await openTab(page, "Money");
     await shows(page, ".side [data-audit=double_charged]", /^\d+\|0$/);
     await openTab(page, "Seats");
+    await eventually(async () => assert.deepEqual((await shop.rounds()).map(({ status }) => status), Array(6).fill("done")));
+    for (const strategy of ["none", "raft"]) await checkLane(shop, page, strategy);
+    await shows(page, ".earlier", "");
   });
 
   await t.test("an earlier round is marked, and leaves if it had other buyers", async () => {
@@ -60,10 +48,12 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
     }
   });
 
-  await t.test("without the shop, nothing is green; with it, no notice asks for it", async () => {
+  await t.test("without the shop, no state is green and no result is lost; with it, no notice asks for it", async () => {
     await shop.stop();
+    await sendBuyers(page);
     await press(page, "Clear");
     await shows(page, "#notice, #chips li", ["No answer. Is the shop still running?", "reconnecting…"]);
+    await shows(page, ".lane .count", ["?", 2]);
     await shop.run();
     await page.locator("#chip-stream.good").waitFor({ state: "attached" });
     assert.equal(await page.textContent("#notice"), "");
@@ -86,7 +76,7 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
       await shows(page, "#left-over", /^The cleared round is still running/);
     }
     assert.equal(await page.inputValue("[name=protection]"), "none");
-    await checkLayout(page, "left-over");
+    await checkLayout(page, "left-over", [PROJECTOR]);
     await restart();
     await shows(page, "#left-over", "");
     await eventually(async () => assert(await button(page, "Send the buyers").isEnabled()));

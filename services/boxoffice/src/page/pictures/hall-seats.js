@@ -2,7 +2,8 @@
 //
 // Each figure is one buyer, so the figures shrink until all of them fit. Each drawing has its corner at (0, 0).
 
-import { group, icon, moved, shape, text, widthOf } from "./draw.js";
+import { t } from "../words.js";
+import { group, icon, moved, paragraph, shape, text, widthOf } from "./draw.js";
 import { listNames } from "./fit.js";
 
 /**
@@ -16,6 +17,7 @@ import { listNames } from "./fit.js";
 /** Up to this number of seats, there is room for piles and names. */
 export const LARGE_SEATS_MAX = 10;
 const ROW_MAX = 5;
+const NOTE = { width: 190, height: 56 };
 const TOOLTIP_NAMES_MAX = 30;
 /** The room that an icon needs at scale 1, with the gap to the next one. */
 const [SEAT, PERSON] = [{ width: 92, height: 92 }, { width: 37, height: 48 }];
@@ -34,9 +36,19 @@ export function drawPiles(seats, { width, height }, evidence) {
   const small = shrink(0.8 * scale, (small) => sum(pileHeights(small)) <= height - rows.length * scale * SEAT.height);
   const heights = pileHeights(small).map((pile) => pile + scale * SEAT.height);
 
-  return rows.flatMap((row, at) => row.map((buyers, column) => moved((column + 0.5) * cell, height - sum(heights.slice(at + 1)),
+  const drawn = rows.flatMap((row, at) => row.map((buyers, column) => moved((column + 0.5) * cell, height - sum(heights.slice(at + 1)),
     drawSeat(buyers, scale, cell, evidence),
     buyers.length > 1 && moved(0, -84 * scale, group("pile bad", ...drawPeople(buyers.length, small, pileWidth))))));
+
+  // Often all buyers are on the first seats. Then there is room to say what the last pile means.
+  const last = rows[0].map(({ length }) => length > 1).lastIndexOf(true);
+  const [left, count] = [cell * (last + 1) + 12, rows[0][last]?.length ?? 0];
+  const pile = heightOf(count, PERSON, small, pileWidth);
+  if (width - left >= NOTE.width && pile >= NOTE.height && !evidence.hasGaps) {
+    const foot = height - sum(heights.slice(1)) - scale * SEAT.height;
+    drawn.push(paragraph(left, foot - pile / 2 - 6, NOTE.width, "t24 bad", t("{0} buyers got the same seat", count)));
+  }
+  return drawn;
 }
 
 /** @type {DrawSeats} The sold seats with the names beside them. The free seats share one row, which leaves more room for names. */
@@ -83,10 +95,11 @@ export function drawGrid(seats, { width, height }, evidence) {
     moved((column + 0.5) * cell, height - (rows.length - 1 - at) * scale * SEAT.height, drawSeat(buyers, scale, cell, evidence))));
 }
 
-/** @type {(count: number, room: Size) => SVGElement} People who stand in the middle of the room. */
+/** @type {(count: number, room: Size) => SVGElement} People who stand at the right of the room, next to their label. */
 export function drawCrowd(count, { width, height }) {
   const scale = shrink(count > 20 ? 0.49 : 0.8, (scale) => heightOf(count, PERSON, scale, width) <= height);
-  return moved(width / 2 + 8, (height + heightOf(count, PERSON, scale, width)) / 2, ...drawPeople(count, scale, width));
+  const middle = width - Math.min(width, count * scale * PERSON.width) / 2;
+  return moved(middle + 8, (height + heightOf(count, PERSON, scale, width)) / 2, ...drawPeople(count, scale, width));
 }
 
 /** @type {(buyers: string[], scale: number, width: number, evidence: Evidence) => SVGElement} A seat that stands on (0, 0). */

@@ -16,6 +16,7 @@ export default {
   "1 is told “sold out”": "1 recibe “agotado”",
   "{0} are told “sold out”": "{0} reciben “agotado”",
   "{0} sold, seat not known": "{0} con asiento desconocido",
+  "{0} buyers got the same seat": "{0} recibieron el mismo asiento",
   "{0} must share a seat": "{0} comparten asiento",
   // the card statements
   "Each buyer clicks twice…": "Cada uno hace doble clic…",
