@@ -109,7 +109,7 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
     await checkScene(shop, page, false);
     const [{ row }, [ana]] = [await shop.scene(), await tokens()];
     await shows(page, ".race .failed, .check text", ["and version = 0", "Refused by the version", 0, "=", row.version, "Ben read", "the row’s"]);
-    await shows(page, ".passed, .stored .token, #row", ["The token passes: no newer one yet", ana, `available=0 version=1 token=${ana}`]);
+    await shows(page, ".passed, .stored .token, #row", ["Passes: the row has no newer token", ana, `available=0 version=1 token=${ana}`]);
     await shows(page, ".doing.refused, .answer", ["Gets a ticket", "Sold out", "refused: the version has changed"]);
     await shows(page, ".order:not(:empty)", [1, 2, 5, 6, 7, 3, 4, 8, 9]);
     await checkScreens("steps-version");

@@ -28,8 +28,8 @@ export function drawMap(topology, bought) {
     ...SERVICES.map((service) => drawService(service, instancesOf(service.name))),
     topology && drawCluster(hosts, isEmbedded),
     text(64, 152, "t24 bold", t("One buyer, no lock")),
-    icon("ana", 116, 384, 1.9),
-    text(116, 422, "t28 bold middle ana", "Ana"),
+    icon("ana", 108, 384, 1.9),
+    text(108, 422, "t28 bold middle ana", "Ana"),
     icon("card", 1160, 350, 1.05, "soft"),
     text(1160, 422, "t28 bold middle", t("Bank")),
     drawPurchase(bought),
@@ -85,12 +85,12 @@ function drawPurchase(bought) {
     disc(x, 466, 20, ""), icon("yes", x, 466, 1, "white"), audited(bought.eventId, field, text(x, 516, "t24 bold middle", t(words, bought[field]))));
   return group(bought ? "replay" : "",
     group("",
-      arrow(164, 238, 350, stroke), text(238, 280, `t24 bold end ${colour}`, `1. ${t("Buy")}`),
+      arrow(164, 238, 350, stroke), text(196, 330, `t24 bold middle ${colour}`, t("Buy")),
       bought && text(1216, 148, "t20 end soft", t("Replay of a real purchase")),
       bought && text(1216, 174, "t20 end soft", t("It took {0} ms", Math.round(bought.ms)))),
-    call(390, 660, 188, `2. ${t("Hold a seat")}`),
-    group("", call(340, 906, 144, `3. ${t("Charge the card")}`), arrow(1042, 1098, 350, stroke)),
-    group("", result(116, "sold", "{0} ticket"), result(1160, "charged", "{0} charge")));
+    call(390, 660, 188, `1. ${t("Hold a seat")}`),
+    group("", call(340, 906, 144, `2. ${t("Charge the card")}`), arrow(1042, 1098, 350, stroke)),
+    group("", result(108, "sold", "{0} ticket"), result(1080, "charged", "{0} charge")));
 }
 
 /** @param {Place} place */

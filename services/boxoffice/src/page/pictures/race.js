@@ -146,7 +146,7 @@ function drawStep(scene, row) {
     showsLock && drawLock(LANE - 8, token),
     hasTicket && icon("ticket", right - 26, 28, 0.8, ink),
     isWrite(row) && drawStatement(scene, row),
-    hasPassedLate(scene, row) && fitted(0, height + 25, LANE, 20, "bold ochre passed", t("The token passes: no newer one yet")));
+    hasPassedLate(scene, row) && fitted(0, height + 25, LANE, 20, "bold ochre passed", t("Passes: the row has no newer token")));
 }
 
 /** @type {(scene: Scene, row: Placed) => SVGElement | undefined} The whole statement is the tooltip of the step. */

@@ -33,7 +33,7 @@ export default {
   "the lock has expired": "el bloqueo caducó",
   "The lock expires: {0}’s turn": "El bloqueo caduca: sigue {0}",
   "Lock released: {0}’s turn": "Bloqueo liberado: sigue {0}",
-  "The token passes: no newer one yet": "El token pasa: aún no hay uno mayor",
+  "Passes: the row has no newer token": "Pasa: la fila no tiene un token mayor",
   "no check": "sin control",
   "Refused by the token": "El token lo rechaza",
   "Refused by the version": "La versión lo rechaza",

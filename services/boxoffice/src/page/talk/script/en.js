@@ -67,7 +67,7 @@ export default {
       notes: "Now you are the buyers. Fingers are slower than programs, so each purchase waits two seconds between its read and its write. This part needs at least two phones.",
     }, {
       line: "No lock. Three, two, one: buy!", key: "Count the tickets",
-      notes: "Tap the button together. Each phone that reads before the first one has written will see a free seat.",
+      notes: "Wait until every phone shows the button, then count down and tap together. Each phone that reads before the first one has written will see a free seat.",
     }, {
       line: "You sold one seat more than once.", key: "Turn the lock on",
       notes: "Hold up your phone if it is red: you all have the same seat. We try again with the same two seconds, and with the lock.",
@@ -99,7 +99,7 @@ export default {
       notes: "Again Ben has the seat, and what Ana has read is out of date. Look at the end of her statement.",
     }, {
       line: "If it fits into one statement, you need no lock.",
-      notes: "The database checks and subtracts in one step, so nothing can come between them. Such a write is called atomic. Prefer it whenever you can. A lock is for work that does not fit into one statement.",
+      notes: "The database checks and subtracts in one step, so nothing can come between them. Such a write is called atomic. Prefer it whenever you can. A lock is for work that does not fit into one statement, such as a call to another service between the read and the write.",
     }],
   },
   "double-click": {
@@ -120,7 +120,7 @@ export default {
     entry: "Break the lock", question: "Is the lock enough?", minutes: 3,
     frames: [{
       line: "One seat, two buyers, and the lock.", key: "Send Ana and Ben",
-      notes: "If the holder of a lock crashes, the others must not wait for ever. So the holder keeps sending a sign of life, and the lock expires after a few seconds without one.",
+      notes: "Suppose that our work does not fit into one statement, so we rely on the lock alone. If its holder crashes, the others must not wait for ever. So the holder keeps sending a sign of life, and the lock expires after a few seconds without one.",
     }, {
       line: "Ana holds the lock, and Ben waits.", key: "Pause Ana", meanwhile: "Ana is paused, and sends no sign of life…",
       notes: "So far the lock works. But any process can be paused, for example by garbage collection or by a busy machine. From outside, a long pause looks like a crash.",
@@ -144,11 +144,13 @@ export default {
       line: "Her number is too old. It is called a fencing token.", key: "Swap the order", meanwhile: "Ana is paused until her lock expires…",
       notes: "The database refuses a write whose token is older than that of the row. But what if Ana wakes up a little earlier, after Ben's read and before his write?",
     }, {
+      question: "And if the late write comes first?",
       line: "Ana wrote first. Will anything stop Ben’s write?", key: "Run Ben’s write", options: LATE_WRITE,
       notes: "The row had not seen Ben's token yet, so it accepted Ana's write. Ben holds the lock and has the newest token. But now it is his read that is out of date.",
     }, {
+      question: "And if the late write comes first?",
       line: "The token stops one order, and the version the other.",
-      notes: "The row also has a version, which each write raises by one. Ben's write demands the version that he has read, so it is refused. The lock makes buyers take turns, and the check in the write covers a lock that was lost.",
+      notes: "The row also has a version, which each write raises by one. Ben's write demands the version that he has read, so it is refused. In this shop, the version alone would stop both orders. The token also protects a write that has read nothing before.",
     }],
   },
   "leader": {

@@ -67,7 +67,7 @@ export default {
       notes: "Ahora compran ustedes. Los dedos son más lentos que los programas, así que cada compra espera dos segundos entre leer y escribir. Esta parte necesita al menos dos teléfonos.",
     }, {
       line: "Sin bloqueo. Tres, dos, uno: ¡compren!", key: "Contar los boletos",
-      notes: "Pulsen el botón a la vez. Cada teléfono que lea antes de que el primero escriba verá un asiento libre.",
+      notes: "Esperen a que todos vean el botón, cuenten hasta tres y pulsen a la vez. Cada teléfono que lea antes de que el primero escriba verá un asiento libre.",
     }, {
       line: "El mismo asiento se vendió más de una vez.", key: "Activar el bloqueo",
       notes: "Levanten el teléfono si está en rojo: todos tienen el mismo asiento. Repetimos con los mismos dos segundos, y con el bloqueo.",
@@ -99,7 +99,7 @@ export default {
       notes: "Otra vez Ben tiene el asiento, y lo que Ana leyó ya no es cierto. Mira el final de su sentencia.",
     }, {
       line: "Si cabe en una sentencia, no necesitas bloqueo.",
-      notes: "La base de datos comprueba y resta en un solo paso, así que nada puede ocurrir en medio. Una escritura así se llama atómica. Prefiérela siempre que puedas. El bloqueo es para el trabajo que no cabe en una sentencia.",
+      notes: "La base de datos comprueba y resta en un solo paso, así que nada puede ocurrir en medio. Una escritura así se llama atómica. Prefiérela siempre que puedas. El bloqueo es para el trabajo que no cabe en una sentencia, como llamar a otro servicio entre leer y escribir.",
     }],
   },
   "double-click": {
@@ -120,7 +120,7 @@ export default {
     entry: "Romper el bloqueo", question: "¿Basta con el bloqueo?", minutes: 3,
     frames: [{
       line: "Un asiento, dos compradores y el bloqueo.", key: "Enviar a Ana y Ben",
-      notes: "Si el dueño de un bloqueo se cae, los demás no deben esperar para siempre. Por eso el dueño envía señales de vida, y el bloqueo caduca tras unos segundos sin ellas.",
+      notes: "Supongamos que el trabajo no cabe en una sentencia, y confiamos solo en el bloqueo. Si su dueño se cae, los demás no deben esperar para siempre. Por eso el dueño envía señales de vida, y el bloqueo caduca tras unos segundos sin ellas.",
     }, {
       line: "Ana tiene el bloqueo, y Ben espera.", key: "Pausar a Ana", meanwhile: "Ana está en pausa y no da señales de vida…",
       notes: "Hasta aquí el bloqueo funciona. Pero cualquier proceso puede quedar en pausa, por ejemplo por el recolector de basura o por una máquina saturada. Desde fuera, una pausa larga parece una caída.",
@@ -144,11 +144,13 @@ export default {
       line: "Su número es antiguo. Se llama token de fencing.", key: "Invertir el orden", meanwhile: "Ana está en pausa hasta que caduque su bloqueo…",
       notes: "La base de datos rechaza una escritura cuyo token es más antiguo que el de la fila. Pero ¿y si Ana despierta un poco antes, cuando Ben ya leyó y aún no ha escrito?",
     }, {
+      question: "¿Y si la escritura tardía llega primero?",
       line: "Ana escribió primero. ¿Algo detendrá a Ben?", key: "Ben escribe", options: LATE_WRITE,
       notes: "La fila aún no había visto el token de Ben, así que aceptó la escritura de Ana. Ben tiene el bloqueo y el token más nuevo. Pero ahora es su lectura la que ya no es cierta.",
     }, {
+      question: "¿Y si la escritura tardía llega primero?",
       line: "El token detiene un orden, y la versión el otro.",
-      notes: "La fila también tiene una versión, que sube con cada escritura. La escritura de Ben exige la versión que él leyó, y por eso se rechaza. El bloqueo impone turnos, y la comprobación al escribir cubre un bloqueo perdido.",
+      notes: "La fila también tiene una versión, que sube con cada escritura. La escritura de Ben exige la versión que él leyó, y por eso se rechaza. En esta tienda, la versión sola detendría ambos órdenes. El token protege también una escritura sin lectura previa.",
     }],
   },
   "leader": {
