@@ -24,7 +24,7 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
   });
 
   await t.test("under every switch, 10 buyers of 10 seats get the audit's verdict", async () => {
-    await page.getByLabel("Buyers").fill("10");
+    await page.getByRole("spinbutton", { name: "Buyers" }).fill("10");
     await openTab(page, "Faults");
     const boxes = await page.locator("#switches input").all();
     assert.equal(boxes.length, 4);
@@ -82,7 +82,7 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
       await tabs.at(-1).goto(path);
       await isLive(tabs.at(-1));
     }
-    await page.getByLabel("Buyers").fill("3");
+    await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
     await sendBuyers(page);
     for (const tab of [page, tabs[0]]) await checkLane(shop, tab, "raft");
     for (const tab of tabs) await tab.close();

@@ -20,7 +20,7 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
     await sendBuyers(page, "Send the double clicks");
     await openTab(page, "Seats");
     await openTab(page, "Scores");
-    await page.getByLabel("Buyers").fill("3");
+    await page.getByRole("spinbutton", { name: "Buyers" }).fill("3");
     await sendBuyers(page);
     const restart = await stopTheBank();
     await press(page, "Send the buyers");
@@ -42,7 +42,7 @@ test("what the page claims", (t) => withShop(async ({ shop, visit, present }) =>
 
   await t.test("an earlier round is marked, and leaves if it had other buyers", async () => {
     for (const [buyers, left] of [["3", /^3\|From an earlier round/], ["2", "?"]]) {
-      await page.getByLabel("Buyers").fill(buyers);
+      await page.getByRole("spinbutton", { name: "Buyers" }).fill(buyers);
       await sendBuyers(page.locator(".lane").last(), "Only this one");
       await shows(page, ".lane[aria-label=none] :is(.count, .earlier)", left);
     }

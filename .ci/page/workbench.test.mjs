@@ -23,7 +23,7 @@ test("the workbench", (t) => withShop(async ({ shop, present }) => {
   const page = await present();
 
   await t.test("a score leads to its audit, and the stock follows a purchase", async () => {
-    await page.getByLabel("Buyers").fill("2");
+    await page.getByRole("spinbutton", { name: "Buyers" }).fill("2");
     await sendBuyers(page);
     await openTab(page, "Scores");
     await page.locator("#score-rows a").first().click();
