@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import en from "../../services/boxoffice/src/page/talk/script/en.js";
-import { PROJECTOR, press, shows, withShop } from "./browser.mjs";
+import { PHONE, PROJECTOR, press, shows, withShop } from "./browser.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";
 import { checkFigures, checkNothingIsLeft, play, pressKey, settled } from "./talk.mjs";
@@ -19,7 +19,7 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     const visitor = await visit("/#race", { screen: { width: 1920, height: 1080 } });
     await shows(visitor, "#line", /open the link “for the presenter”/);
     await shows(visitor, "#explanation", en.race.frames[0].notes);
-    await checkLayout(visitor, "talk-visitor", [PROJECTOR]);
+    await checkLayout(visitor, "talk-visitor", [PHONE, PROJECTOR]);
     await checkAccessibility(visitor);
     assert.equal((await pressKey(visitor)).beat, "mutex", "without phones, their beat is left out");
     await checkNothingIsLeft(shop);
@@ -43,8 +43,12 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     await shows(notes, "#time", /^(?!0:00)\d+:\d\d$/);
     await checkLayout(notes, "talk-notes", [PROJECTOR]);
     await checkAccessibility(notes);
-    await notes.close();
     await pressKey(page, "Space");
+    await page.getByRole("link", { name: "Explore" }).click();
+    await shows(notes, "#line", "The talk is not on the screen.");
+    await page.goBack();
+    await shows(notes, "#line", en.race.frames[4].line);
+    await notes.close();
     assert.deepEqual(await checkFigures(shop, page), [2]);
   });
 
@@ -59,6 +63,32 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     await checkLayout(page, "talk-no-race", [PROJECTOR]);
     assert.equal((await pressKey(page)).key, "Skip this part");
     await page.unroute("**/v1/rounds");
+  });
+
+  await t.test("the room's tickets are counted when it has bought, and one buyer does not prove the lock", async () => {
+    for (const buyers of [2, 1]) {
+      await (buyers === 2 ? play(page, "room", 1) : pressKey(page));
+      await page.keyboard.press("ArrowRight");
+      const eventId = await shop.newestEvent();
+      await Promise.all(Array.from({ length: buyers }, () => shop.buy(eventId)));
+      await settled(page);
+    }
+    assert.match((await settled(page)).line, /^Only one phone/);
+    assert.equal((await pressKey(page)).frame, 3, "another try keeps the first sale");
+    await shop.call("DELETE", "/v1/stage");
+    await shows(page, "#line", /^This part was interrupted/);
+  });
+
+  await t.test("a phone answers again if the shop has lost the poll", async () => {
+    const phone = await visit("/buy", { viewport: PHONE });
+    const isAnswered = () => eventually(async () => assert.equal((await shop.get("/v1/audience")).poll.answered, 1));
+    await play(page, "guess");
+    await phone.click('[data-option="2"]');
+    await isAnswered();
+    await shop.call("DELETE", "/v1/stage");
+    await page.reload();
+    await isAnswered();
+    await phone.context().close();
   });
 
   await t.test("leaving a beat ends its fault and its waiting requests", async () => {

@@ -85,10 +85,15 @@ export function fromScene(scene) {
 export const nameOf = ({ id, since }) => `${id} ${since}`;
 
 /** @type {(question: Question) => Answer} */
-export const answerTo = (question) => recall("answer")?.[nameOf(question)] ?? {};
+export function answerTo({ id, since, options }) {
+  const saved = recall("answer");
+  if (saved?.id !== id || saved.count !== options.length) return {};
+  // After a restart of the shop, the talk asks its question again, and the shop needs the answer again.
+  return saved.since === since ? saved.answer : { wanted: saved.answer.wanted ?? saved.answer.given };
+}
 
 /** @type {(question: Question, answer: Answer) => void} */
-const save = (question, answer) => remember("answer", { [nameOf(question)]: answer });
+const save = ({ id, since, options }, answer) => remember("answer", { id, since, count: options.length, answer });
 
 /** @type {(question: Question, option: number, onChange: () => void) => void} */
 export function choose(question, option, onChange) {

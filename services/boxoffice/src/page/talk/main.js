@@ -44,6 +44,7 @@ function followLink() {
 /** @type {(name: string, value: any) => void} */
 function receive(name, value) {
   if (name === "open") player.connect();
+  if (name === "cleared" || (name === "scene" && !value.scene)) player.check();
   if (name === "lab") {
     const isNew = value && lab !== undefined && lab !== JSON.stringify(value);
     lab = JSON.stringify(value);
@@ -91,6 +92,7 @@ function connectStream() {
   addEventListener("pagehide", () => {
     document.removeEventListener("visibilitychange", adjust);
     disconnect();
+    notes.postMessage({ from: PAGE });
   });
   addEventListener("pageshow", (event) => event.persisted && location.reload());
   adjust();
@@ -98,11 +100,11 @@ function connectStream() {
 
 function start() {
   const at = Math.max(0, BEATS.findIndex(({ id }) => `#${id}` === location.hash));
-  const [navigation] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType("navigation"));
   translate();
   if (kept.visit) player.visit = kept.visit;
-  // After a reload, the beat continues where it was, unless a move was interrupted. `open` ends what the kept visit has left behind.
-  if (navigation?.type === "reload" && kept.visit?.at === at && !kept.visit.isMoving) redraw();
+  // After a reload or a visit to "Explore", the beat continues where it was, unless a move was interrupted.
+  // `open` ends what the kept visit has left behind.
+  if (kept.visit?.at === at && !kept.visit.isMoving) redraw();
   else player.open(at);
   connectControls();
   connectStream();

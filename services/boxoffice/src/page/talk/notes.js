@@ -5,7 +5,7 @@ import { fill, find } from "../view.js";
 import { t, translate } from "../words.js";
 import { onKey } from "./keys.js";
 
-/** @typedef {{ from?: string, slide: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message */
+/** @typedef {{ from?: string, slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message without a slide, the talk has left */
 
 const talks = new BroadcastChannel("talk");
 /** The tab that has opened this window, or else the first one that reports. */
@@ -17,6 +17,10 @@ let last;
 function show(message) {
   talk ||= message.from ?? "";
   if (message.from !== talk) return;
+  if (!message.slide) {
+    find("#key").hidden = true;
+    return say(find("#line"), t("The talk is not on the screen."));
+  }
   last = message;
   const { texts, picture } = message.slide;
   for (const [selector, words] of Object.entries(texts)) say(find(selector), words);
@@ -26,7 +30,7 @@ function show(message) {
 }
 
 function showTime() {
-  if (!last) return;
+  if (!last?.slide) return;
   const { from, to, all } = last.slide.minutes;
   const seconds = last.startedAt ? Math.floor((Date.now() - last.startedAt) / 1000) : 0;
   const [late, early] = [seconds / 60 - to, from - seconds / 60].map(Math.floor);

@@ -8,7 +8,7 @@ import { ask, freshKey } from "../api.js";
 import { t } from "../words.js";
 import { BEATS } from "./beats/index.js";
 import { PAGE, feed } from "./feed.js";
-import { Shop, Trouble } from "./shop.js";
+import { INTERRUPTED, Shop, Trouble } from "./shop.js";
 
 /**
  * @typedef {{ id: string, question: string, options: string[], is_closed?: boolean, right?: number }} Poll
@@ -21,7 +21,7 @@ import { Shop, Trouble } from "./shop.js";
  * @property {boolean} [usesStage] whether this visit may have left a poll, a fault or a waiting request in the shop
  * @property {boolean} [isMoving]
  * @property {string} [trouble] why the last move has failed
- * @property {boolean} [isRetry]
+ * @property {number} [retried] the frame whose move has had a second try
  */
 
 const CLEAR_MS = 10_000;
@@ -52,11 +52,11 @@ export class Player {
 
   /** Says what the key does now. */
   get action() {
-    const { at, frame, isMoving, trouble, isRetry } = this.visit;
+    const { at, frame, isMoving, trouble, retried } = this.visit;
     if (isMoving) return "wait";
     if (!this.mayPresent && this.beat.moves.length) return "skip";
     // A clicker has no key to skip with, so it must not get stuck on a beat.
-    if (trouble) return isRetry && !feed.isLost ? "skip" : "retry";
+    if (trouble) return retried === frame && !feed.isLost ? "skip" : "retry";
     if (frame < this.beat.frames.length - 1) return "move";
     return at < BEATS.length - 1 ? "continue" : "none";
   }
@@ -74,7 +74,9 @@ export class Player {
     const { action, visit } = this;
     if (action === "move") this.#move();
     else if (action === "retry") {
-      this.#enter({ at: visit.at, frame: 0, facts: {}, isRetry: true });
+      const [frame, retried] = [this.beat.retryFrom?.(visit.frame), feed.isLost ? undefined : visit.frame];
+      if (frame === undefined) this.#enter({ at: visit.at, frame: 0, facts: {}, retried });
+      else Object.assign(visit, { frame, retried, trouble: undefined });
       this.#move();
     } else if (action === "continue" && this.frame.options && this.mayPresent) {
       // This beat has ended with a question. The next one keeps the poll, and answers it at once.
@@ -110,7 +112,17 @@ export class Player {
     if (status) this.mayPresent = status !== 401;
     this.#enqueue(() => this.#clear());
     this.#offerPoll();
-    this.redraw();
+    this.check();
+  }
+
+  /** Takes back the frame's sentence if the shop has lost what it describes, for example by a restart. */
+  check() {
+    const [visit, shop, { check }] = [this.visit, this.#shop, this.beat];
+    this.#enqueue(async () => {
+      await check?.(shop, visit.facts).catch((error) => {
+        if (error.message === t(INTERRUPTED) && !visit.isMoving) visit.trouble ??= error.message;
+      });
+    });
   }
 
   /** @param {Visit} visit */
@@ -157,7 +169,7 @@ export class Player {
     const [visit, shop, move] = [this.visit, this.#shop, this.beat.moves[this.visit.frame]];
     /** @param {number} right */
     const reveal = async (right) => {
-      if (visit.poll) visit.poll.right = right;
+      if (visit.poll) visit.poll.right ??= right;
       await this.#publish(visit, shop);
     };
     if (visit.poll) visit.poll.is_closed = true;

@@ -14,6 +14,8 @@ const REQUEST_MS = 20_000;
 const WAIT_MS = 45_000;
 const PAUSE_MS = 150;
 
+export const INTERRUPTED = "This part was interrupted: by a restart, by another tab, or by a long wait.";
+
 /** Something did not happen as the beat needs it. The slide shows the message in place of the lesson. */
 export class Trouble extends Error {
   /** The name of the shop's error, if it has answered with one. */
@@ -57,14 +59,15 @@ export class Shop {
    * Repeats `look` until it has a result.
    * @template T
    * @param {() => Promise<T | false | null | undefined>} look
+   * @param {string} [otherwise] what the slide says if there is none after 45 seconds
    * @returns {Promise<T>}
    */
-  async until(look) {
+  async until(look, otherwise = "The shop took too long, so the result is unknown.") {
     for (const end = performance.now() + WAIT_MS; ; await sleep(PAUSE_MS)) {
       const result = await look();
       this.redraw();
       if (result) return result;
-      expect(!this.isLeft && performance.now() < end, "The shop took too long, so the result is unknown.");
+      expect(!this.isLeft && performance.now() < end, otherwise);
     }
   }
 
@@ -114,5 +117,12 @@ export class Shop {
    */
   arm(point, rule) {
     return this.call("PUT", `/v1/faults/${point}?page=${PAGE}`, rule);
+  }
+
+  /** @param {string} point */
+  async expectArmed(point) {
+    /** @type {{ points: { point: string, armed: number }[] }} */
+    const { points } = await this.call("GET", "/v1/faults");
+    expect(points.some((found) => found.point === point && found.armed), INTERRUPTED);
   }
 }

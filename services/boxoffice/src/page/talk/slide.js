@@ -74,7 +74,7 @@ export function drawSlide(player) {
   return {
     texts: {
       "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame + 1, beat.frames.length),
-      "#question": beat.question,
+      "#question": frame.question ?? beat.question,
       "#say": notes,
       "#line": line,
       "#key span": key,

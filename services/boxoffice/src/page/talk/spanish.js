@@ -26,14 +26,14 @@ export default {
   "The race did no harm this time. It depends on timing, and that is why tests miss it.":
     "Esta vez la carrera no hizo daño. Depende del momento, y por eso las pruebas no la ven.",
   "Some buyers or records are without an answer, so the result is unknown.": "Faltan respuestas o registros, así que no se conoce el resultado.",
-  "No phone has bought the seat yet.": "Ningún teléfono ha comprado aún el asiento.",
+  "No phone has bought the seat.": "Ningún teléfono compró el asiento.",
   "Only one phone was fast enough. Count down, and tap together.": "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
-  "The two requests are not waiting any more. They wait five minutes at most.": "Las dos peticiones ya no esperan. Esperan cinco minutos como máximo.",
+  "This part was interrupted: by a restart, by another tab, or by a long wait.": "Esta parte se interrumpió: por un reinicio, otra pestaña o una espera larga.",
   "This part needs a lock cluster of three nodes.": "Esta parte necesita un clúster de bloqueo de tres nodos.",
-  "The old leader is not cut off any more.": "El líder anterior ya no está aislado.",
 
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
+  "The talk is not on the screen.": "La charla no está en la pantalla.",
   "Say": "Di",
   "On the screen": "En la pantalla",
   "← repeats or goes back. S skips.": "← repite o vuelve. S salta.",

@@ -35,6 +35,8 @@ import { closing, opening } from "./titles.js";
  * @typedef {object} Play what a beat does and shows
  * @property {Move<Facts>[]} moves one between each two frames. It notes what the shop has done in `facts`, which begin empty.
  * @property {(facts: Facts, frame: Frame) => SVGElement} draw
+ * @property {(frame: number) => number} [retryFrom] where another try of a failed move begins; without it, the beat begins again
+ * @property {(shop: import("../shop.js").Shop, facts: Facts) => Promise<unknown>} [check] throws if a fault or a waiting request is gone
  * @property {import("../../pictures/map.js").Place} [place] on the small map
  * @property {boolean} [isDark]
  * @property {number} [phonesMin] with fewer phones, the talk leaves this beat out

@@ -2,7 +2,7 @@
 
 import { LogWatch } from "../../log-watch.js";
 import { drawRaft } from "../../pictures/raft.js";
-import { expect } from "../shop.js";
+import { INTERRUPTED, expect } from "../shop.js";
 
 /**
  * @typedef {import("../shop.js").Shop} Shop
@@ -52,10 +52,11 @@ export const leader = {
       await reveal(0);
     },
     async (shop, facts) => {
-      await until(shop, facts, ({ fate, isolated }) => fate === "stuck" || expect(isolated.length, "The old leader is not cut off any more."));
+      await until(shop, facts, ({ fate, isolated }) => fate === "stuck" || expect(isolated.length, INTERRUPTED));
       await shop.call("DELETE", `/v1/faults/raft.peer/${facts.cut}`);
       await until(shop, facts, (view) => view.fate === "replaced" && isWhole(view));
     },
   ],
+  check: async (shop, { view, cut }) => view?.isolated.length && shop.expectArmed(`raft.peer/${cut}`),
   draw: ({ view }) => drawRaft(view),
 };

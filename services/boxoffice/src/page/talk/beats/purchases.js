@@ -52,5 +52,6 @@ export const lostReply = {
       expect(facts.stable.charges.length === 1);
     },
   ],
+  retryFrom: (frame) => frame,
   draw: ({ fresh, stable }) => drawPair(drawRetry("fresh", fresh), drawRetry("stable", stable)),
 };

@@ -12,11 +12,14 @@ import { expect } from "../shop.js";
  * @typedef {{ eventId?: string, sold?: number, soldOut?: number, look?: "good" | "bad" }} Side
  */
 
+const DELAYED = "inventory.critical-section";
+const ALONE = "Only one phone was fast enough. Count down, and tap together.";
+
 /** @type {(shop: Shop, strategy: string) => Promise<Side>} The front door takes the strategy from the event's id. */
 async function open(shop, strategy) {
   const eventId = `room-${strategy}-${freshKey()}`;
   // Fingers are slower than programs. Both sales get the same pause between the read and the write.
-  await shop.arm("inventory.critical-section", { effect: "delay=2s", scope: eventId });
+  await shop.arm(DELAYED, { effect: "delay=2s", scope: eventId });
   await shop.createEvent(1, eventId);
   return { eventId };
 }
@@ -24,8 +27,8 @@ async function open(shop, strategy) {
 /** @type {(shop: Shop, side?: Side) => Promise<import("../shop.js").Audit>} */
 async function count(shop, side) {
   expect(side?.eventId);
+  await shop.until(async () => (await shop.call("GET", `/v1/events/${side.eventId}`)).sold, "No phone has bought the seat.");
   const audit = await shop.audit(side.eventId);
-  expect(audit.sold, "No phone has bought the seat yet.");
   Object.assign(side, { sold: audit.sold, soldOut: audit.purchases.sold_out, look: audit.verdict === "pass" ? "good" : "bad" });
   return audit;
 }
@@ -39,9 +42,15 @@ export const room = {
   phonesMin: 2,
   moves: [
     async (shop, facts) => { facts.weak = await open(shop, "none"); },
-    async (shop, { weak }) => expect((await count(shop, weak)).oversold, "Only one phone was fast enough. Count down, and tap together."),
+    async (shop, { weak }) => expect((await count(shop, weak)).oversold, ALONE),
     async (shop, facts) => { facts.safe = await open(shop, "raft-unfenced"); },
-    async (shop, { safe }) => expect((await count(shop, safe)).verdict === "pass"),
+    async (shop, { safe }) => {
+      const { verdict, purchases } = await count(shop, safe);
+      expect(verdict === "pass");
+      expect(purchases.sold_out, ALONE);
+    },
   ],
+  retryFrom: (frame) => frame - (frame % 2),
+  check: async (shop, facts) => Object.values(facts).some(({ sold }) => !sold) && shop.expectArmed(DELAYED),
   draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
 };

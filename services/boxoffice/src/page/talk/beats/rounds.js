@@ -76,6 +76,7 @@ export const oversold = {
     },
     async (shop, facts) => expect(lookOf(await play(shop, (facts.safe = {}), { ...SALE, strategy: LOCK_ALONE })) === "good"),
   ],
+  retryFrom: (frame) => frame,
   draw: ({ weak, safe }) => drawPair(hall(t("Without the lock"), weak), hall(t("With the lock"), safe)),
 };
 
@@ -89,6 +90,7 @@ export const mutex = {
       expect(oversold, NO_RACE);
     },
   ],
+  retryFrom: (frame) => frame,
   draw: ({ weak }) => {
     const instances = feed.topology?.services.find(({ name }) => name === "inventory")?.instances.length ?? 0;
     return drawPair(drawMutexes(instances, Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak));
@@ -106,5 +108,6 @@ export const doubleClick = {
     },
     async (shop, facts) => expect(lookOf(await clickTwice(shop, (facts.safe = {}), LOCK_ALONE)) === "good"),
   ],
+  retryFrom: (frame) => frame,
   draw: ({ weak, safe }) => drawPair(cards(t("Without the lock"), weak), cards(t("With the lock"), safe)),
 };

@@ -3,7 +3,7 @@
 import { drawRace } from "../../pictures/race.js";
 import { emptyScene } from "../../scene.js";
 import { PAGE } from "../feed.js";
-import { expect } from "../shop.js";
+import { INTERRUPTED, expect } from "../shop.js";
 
 /**
  * @typedef {import("../../scene.js").Scene} Scene
@@ -46,7 +46,7 @@ class Director {
   until(isReached) {
     return this.shop.until(async () => {
       const { scene } = await this.shop.call("GET", "/v1/scene");
-      expect(scene && scene.event_id === this.facts.scene?.event_id, "The two requests are not waiting any more. They wait five minutes at most.");
+      expect(scene && scene.event_id === this.facts.scene?.event_id, INTERRUPTED);
       this.facts.scene = scene;
       return Boolean(isReached(scene)) && scene;
     });
@@ -104,6 +104,7 @@ class Director {
 const play = (protection, moves) => ({
   place: "inventory",
   moves: moves.map((move) => (shop, facts, reveal) => move(new Director(shop, facts, reveal, protection))),
+  check: async (shop, { scene }) => expect(!scene || scene.result || (await shop.call("GET", "/v1/scene")).scene?.event_id === scene.event_id, INTERRUPTED),
   draw: ({ scene, next }) => drawRace(scene ?? emptyScene(setupOf(protection)), { next }),
 });
 

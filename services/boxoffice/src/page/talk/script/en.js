@@ -48,7 +48,7 @@ export default {
       notes: "We send two real requests, and stop them inside inventory after each step. Time runs downward. The middle shows the database row that counts the free seats.",
     }, {
       line: "Ana sees a free seat.", key: "Let Ben read",
-      notes: "Ana's request has read that one seat is free, and renodes this number. It has not written anything yet.",
+      notes: "Ana's request has read that one seat is free, and remembers this number. It has not written anything yet.",
     }, {
       line: "Ben sees the same free seat.", key: "Let Ben buy",
       notes: "A read changes nothing, so Ben reads the same number. Both requests now decide that they may buy.",
@@ -136,7 +136,7 @@ export default {
     entry: "Repair it", question: "What stops the late write?", minutes: 4,
     frames: [{
       line: "Each turn with the lock has a number.", key: "Pause Ana again", meanwhile: "Ana is paused until her lock expires…",
-      notes: "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row renodes the highest one that it has seen.",
+      notes: "Each holder of the lock gets a higher number than the one before. Now each write carries this number, and the row remembers the highest one that it has seen.",
     }, {
       line: "Will the database stop Ana’s write?", key: "Run Ana’s write", options: LATE_WRITE,
       notes: "Ben has bought the seat, and his number is now in the row. Ana wakes up with her older number.",
