@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{CallContext, PurchaseId};
-use tokio::time::timeout_at;
+use tokio::sync::oneshot;
+use tokio::time::sleep_until;
 
 use super::Checkout;
 use super::error::CheckoutError;
@@ -17,14 +18,23 @@ impl Checkout {
     pub async fn cancel(&self, id: PurchaseId, context: CallContext) -> Result<PurchaseView, CheckoutError> {
         // In its own task, so that it continues after the deadline, and if the client disconnects.
         let (this, purchase_id, deadline) = (self.clone(), id.clone(), Instant::now() + self.settings.budget);
+        let (report_saved, saved) = oneshot::channel();
         let task = self.tasks.finish(async move {
-            if let Some(mut purchase) = this.store.cancel(&purchase_id).await? {
+            let claimed = this.store.cancel(&purchase_id).await?;
+            _ = report_saved.send(());
+            if let Some(mut purchase) = claimed {
                 this.drive(&mut purchase, context, deadline).await;
             }
             Ok::<_, sqlx::Error>(())
         });
-        if let Ok(result) = timeout_at(deadline.into(), task).await {
-            result?;
+        // No answer is true before the cancellation is saved. So only the limits of the database end the wait for that.
+        let saved_and_late = async {
+            sleep_until(deadline.into()).await;
+            saved.await
+        };
+        tokio::select! {
+            result = task => result?,
+            Ok(()) = saved_and_late => {}
         }
         let purchase = self.store.get(&id).await?.ok_or(CheckoutError::NotFound)?;
         let mut view = purchase.view();

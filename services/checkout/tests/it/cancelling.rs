@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use reqwest::Method;
 use testkit::{TestDb, for_each_engine};
 
 use crate::shop::{Answer, SOON, Shop, order};
@@ -119,4 +120,26 @@ for_each_engine! {
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 1));
         testkit::eventually(SOON, "200", async || (shop.cancel(&id).await.status == 200).then_some(())).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_answer_waits_until_the_cancellation_is_saved_also_beyond_the_budget() {
+    let db = testkit::sqlite();
+    let store = crate::store::open(&db).await;
+    let shop =
+        Shop::open_with(db, 5, 1, |config| (config.lock_wait, config.budget) = (SOON, Duration::ZERO)).await;
+    let id = shop.buy("k-1", &order("ann", 1)).await.id();
+    shop.rest().await;
+    // SQLite has one writer, so the cancellation waits for this transaction.
+    let cancelling = store.db.write(|tx| async {
+        let cancelling =
+            tokio::spawn(Answer::of(shop.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))));
+        // The pause only gives a wrong instance time to answer.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert!(!cancelling.is_finished(), "{:?}", cancelling.await);
+        Ok(tx.commit(cancelling))
+    });
+    let answer = cancelling.await.unwrap().await.unwrap();
+    assert!(matches!(answer.json()["status"].as_str(), Some("pending" | "cancelled")), "{answer:?}");
+    shop.wait_for_status(&id, "cancelled").await;
 }
