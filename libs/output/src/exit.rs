@@ -37,7 +37,10 @@ impl Output {
     pub fn start(program: &'static str) -> Self {
         SINKS.both().into_iter().for_each(|sink| sink.start());
         panic::set_hook(Box::new(|panic| {
-            let (thread, backtrace) = (thread::current(), Backtrace::capture());
+            // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not take the backtrace from a panic.
+            let is_wanted = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+            let backtrace = if is_wanted { Backtrace::force_capture() } else { Backtrace::capture() };
+            let thread = thread::current();
             errln!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
             if backtrace.status() == BacktraceStatus::Captured {
                 errln!("{backtrace}");
