@@ -131,7 +131,7 @@ contract! {
 /// A separate test, because Consul needs up to 20 seconds to end a session.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn consul_frees_the_lock_of_a_crashed_holder() {
+async fn a_crashed_holder_loses_its_lock_in_consul() {
     let Some(world) = World::start(Strategy::Consul).await else { return };
     a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&world).await;
 }
@@ -267,7 +267,7 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World)
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn more_waiters_than_connections_wait_for_a_row_as_long_as_they_are_configured_to() {
+async fn all_waiters_for_a_row_wait_as_long_as_configured_also_if_there_are_fewer_connections() {
     let Some(world) = World::start(Strategy::Row).await else { return };
     let [one, two] = world.instances(TTL_LONG).await;
     let mut held = world.enter(&one, &["a"], LONG).await.expect("free");

@@ -3,16 +3,16 @@
 //! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test, however
 //! that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
 
+mod clock_jumps;
+mod credentials;
 mod family;
 mod input;
 mod lock;
 mod lost;
 mod operate;
-mod passwords;
 mod refusals;
 mod signals;
 mod status;
-mod wall_clock;
 
 use std::process::{Output, Stdio};
 use std::time::Duration;

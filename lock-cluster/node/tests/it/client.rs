@@ -220,3 +220,16 @@ async fn a_session_that_takes_no_attempts_any_more_is_replaced() {
         client.check(SOON).await.expect("it gets locks");
     }
 }
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kept_session_outlives_many_ttls() {
+    let cluster = Cluster::start(3).await;
+    let ttl = Duration::from_secs(4);
+    let client = cluster.client("a survivor", ttl).await;
+    let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
+    // Not lost for four times its TTL: waiting for what must not happen takes the whole time.
+    let lost = timeout(ttl * 4, grant.lost()).await;
+    assert!(lost.is_err() && !grant.is_lost());
+    grant.release().await.expect("released");
+}

@@ -52,19 +52,6 @@ async fn a_session_that_is_not_kept_alive_dies_and_frees_its_locks() {
     dying.release(1).await.expect_problem(410, "session-expired");
 }
 
-#[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kept_session_outlives_many_ttls() {
-    let cluster = Cluster::start(3).await;
-    let ttl = Duration::from_secs(4);
-    let client = cluster.client("a survivor", ttl).await;
-    let grant = client.acquire(&["gate".to_owned()], Duration::ZERO).await.expect("granted");
-    // Not lost for four times its TTL: waiting for what must not happen takes the whole time.
-    let lost = tokio::time::timeout(ttl * 4, grant.lost()).await;
-    assert!(lost.is_err() && !grant.is_lost());
-    grant.release().await.expect("released");
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closing_a_session_frees_what_it_holds_and_its_places_in_line() {
     let cluster = Cluster::start(3).await;

@@ -1,11 +1,11 @@
 //! Inventory over real HTTP, on both databases.
 
+mod absent_host;
+mod after_a_pause;
 mod bad_input;
 mod endings;
 mod events;
 mod holds;
-mod paused;
 mod races;
 mod raft;
 mod shop;
-mod vanished;
