@@ -35,6 +35,10 @@ pub struct Config {
     #[arg(long, env = "GATEWAY_URLS", value_delimiter = ',', default_value = "http://127.0.0.1:8401")]
     pub gateway_urls: Vec<String>,
 
+    /// Replaces the timeout of the first call to the gateway, for tests. At most 5 seconds, so that it ends before the claim.
+    #[arg(skip)]
+    pub gateway_timeout: Option<Duration>,
+
     /// Age at which the worker takes over an unfinished payment, in milliseconds
     #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = "5000", value_parser = ms(0..=3_600_000))]
     pub settle_after: Duration,

@@ -50,7 +50,16 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 }
 
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
-    let Config { service, strategy, locks, lock_wait, gateway_urls, settle_after, settle_every } = config;
+    let Config {
+        service,
+        strategy,
+        locks,
+        lock_wait,
+        gateway_urls,
+        gateway_timeout,
+        settle_after,
+        settle_every,
+    } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, CALL_TIMEOUT)?;
@@ -60,6 +69,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         gateway,
         guards: guards.clone(),
         lock_wait,
+        gateway_timeout: gateway_timeout.unwrap_or(CALL_TIMEOUT),
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
     };

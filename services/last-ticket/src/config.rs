@@ -143,6 +143,10 @@ pub struct SuiteConfig {
     #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = "5000", value_parser = ms(0..=3_600_000))]
     pub settle_after: Duration,
 
+    /// See [`billing::Config::gateway_timeout`].
+    #[arg(skip)]
+    pub gateway_timeout: Option<Duration>,
+
     /// Refuse injected faults. They are allowed by default, because this is a demonstration
     #[arg(long, env = "NO_FAULTS", value_parser = FalseyValueParser::new())]
     pub no_faults: bool,
@@ -236,6 +240,7 @@ impl SuiteConfig {
             strategy: self.strategy,
             locks: ChargeArgs { cluster: self.cluster(), session_ttl: self.session_ttl },
             gateway_urls: urls(&[self.ports.gateway]),
+            gateway_timeout: self.gateway_timeout,
             settle_after: self.settle_after,
             ..defaults()
         }

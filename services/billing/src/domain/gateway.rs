@@ -13,7 +13,7 @@ use ticketing_types::{CallContext, PaymentId};
 
 use super::Payments;
 
-/// The timeout of the first try.
+/// The default timeout of the first try.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout after a try has timed out. A gateway that is always slower than this sells nothing.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
@@ -34,7 +34,7 @@ impl Payments {
         claimed: &[PaymentId],
         request: impl Fn() -> B,
     ) -> Result<A, CallError> {
-        let (mut attempts, mut timeout) = (Attempts::few(CALLS_MAX), CALL_TIMEOUT);
+        let (mut attempts, mut timeout) = (Attempts::few(CALLS_MAX), self.gateway_timeout);
         loop {
             let sent = Instant::now();
             let error =

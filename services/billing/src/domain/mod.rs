@@ -40,6 +40,8 @@ const AFTER_CAPTURE: &str = "billing.after-capture";
 pub(crate) struct Payments {
     pub(crate) store: Store,
     pub(crate) gateway: Peer,
+    /// The timeout of the first try of a call to the gateway.
+    pub(crate) gateway_timeout: Duration,
     pub(crate) guards: Guards,
     /// How long a request waits for the lock of its payment.
     pub(crate) lock_wait: Duration,

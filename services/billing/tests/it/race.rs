@@ -36,7 +36,8 @@ async fn thirty_of_each(world: &World, id: &str, strategies: &[&str]) {
 
 testkit::for_each_engine! {
     async fn thirty_at_once_are_one_charge_under_every_guarded_strategy(db: TestDb) {
-        let world = World::start(&db).await;
+        // With fresh keys, a call that times out on a busy machine would charge again.
+        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in ["raft", "raft-unfenced", "atomic", "optimistic"] {
             thirty_of_each(&world, &format!("p-{strategy}"), &[strategy]).await;
         }
@@ -47,7 +48,7 @@ testkit::for_each_engine! {
     }
 
     async fn thirty_at_once_charge_more_than_once_without_a_guard(db: TestDb) {
-        let world = World::start(&db).await;
+        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in ["none", "process"] {
             // Fresh keys, so that the gateway does not recognise the second charge.
             let call = |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");

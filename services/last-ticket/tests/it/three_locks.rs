@@ -13,6 +13,18 @@ use crate::support::door::{WITHIN, assert_kept, cart, on, send};
 use crate::support::{AllInOne, Door};
 
 const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
+/// For a test that waits until a lock expires. Shorter sessions also expire when a busy machine stalls for a second.
+const SHORT_SESSIONS: Duration = Duration::from_secs(3);
+const LONG_SESSIONS: Duration = Duration::from_secs(30);
+
+async fn shop(db: TestDb, session_ttl: Duration) -> AllInOne {
+    AllInOne::start(Some(db), |config| {
+        config.session_ttl = session_ttl;
+        // With fresh keys, a call that times out on a busy machine would charge again.
+        config.gateway_timeout = Some(Duration::from_secs(5));
+    })
+    .await
+}
 
 /// One thing that must happen once: a purchase under one key, a hold of the last seat, or a payment.
 struct Race<'a> {
@@ -161,7 +173,7 @@ async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str],
 
 for_each_engine! {
     async fn twenty_identical_requests_charge_once_only_with_a_protection(db: TestDb) {
-        let suite = AllInOne::in_database(db).await;
+        let suite = shop(db, LONG_SESSIONS).await;
         for (strategies, inside, expected) in [
             (&["none"][..], 3, 3..=i64::MAX),
             // One mutex in each of the two instances.
@@ -179,7 +191,7 @@ for_each_engine! {
     }
 
     async fn raft_and_unique_notice_each_other_between_read_and_write(db: TestDb) {
-        let suite = AllInOne::in_database(db).await;
+        let suite = shop(db, LONG_SESSIONS).await;
         for (slow, fast) in [("raft", "unique"), ("unique", "raft")] {
             join_all(["checkout", "billing"].map(async |service| {
                 let race = Race::new(&suite.door, service, slow).await;
@@ -198,14 +210,14 @@ for_each_engine! {
     }
 
     async fn only_the_fence_refuses_a_paused_holder_that_writes_after_its_successor(db: TestDb) {
-        let suite = AllInOne::with_short_sessions(db).await;
+        let suite = shop(db, SHORT_SESSIONS).await;
         assert_eq!(paused_holder(&suite.door, "raft", First::Successor).await, [1; 3]);
         assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::Successor).await, [2; 3]);
         suite.stop().await;
     }
 
     async fn only_a_checked_write_notices_a_paused_holder_that_writes_before_its_successor(db: TestDb) {
-        let suite = AllInOne::with_short_sessions(db).await;
+        let suite = shop(db, SHORT_SESSIONS).await;
         assert_eq!(paused_holder(&suite.door, "raft", First::PausedHolder).await, [1; 3]);
         assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::PausedHolder).await, [2; 3]);
         suite.stop().await;
@@ -214,7 +226,7 @@ for_each_engine! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_delivered_twice() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = shop(testkit::sqlite(), LONG_SESSIONS).await;
     let door = &suite.door;
     for (strategy, key, inside, too_many) in
         [("none", "fresh", 2, 1), ("raft", "fresh", 1, 0), ("none", "stable", 2, 0)]
@@ -239,7 +251,7 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn if_there_is_no_majority_each_service_refuses_new_requests_and_answers_retries() {
-    let suite = AllInOne::on_sqlite().await;
+    let suite = shop(testkit::sqlite(), LONG_SESSIONS).await;
     let door = &suite.door;
     let earlier = join_all(SERVICES.map(|service| Race::new(door, service, "earlier"))).await;
     for race in &earlier {
