@@ -67,7 +67,8 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     let ttl = Duration::from_secs(1);
     let client = cluster.client("paused", ttl).await;
     let heir = cluster.client("heir", TTL).await;
-    let grant = client.acquire(&gate(), SOON).await.expect("granted");
+    // On a busy machine, a session can expire before its acquire arrives.
+    let grant = eventually(SOON, "a grant", async || client.acquire(&gate(), SOON).await.ok()).await;
     let pause = grant.pause_keep_alive();
     let (lost, next) = tokio::join!(timeout(SOON, grant.lost()), async {
         let next = heir.acquire(&gate(), SOON).await.expect("granted in the end");

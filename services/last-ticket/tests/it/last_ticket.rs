@@ -32,7 +32,8 @@ async fn one(suite: &AllInOne, buyers: u32, repetition: u32) {
         idempotency_key: format!("{}-{repetition}", order.idempotency_key),
         ..order
     });
-    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::Once).records().await;
+    // On a busy machine, the first answer of each buyer can be 202 or 503.
+    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::UntilKnown).records().await;
     assert_allowed(&records);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
