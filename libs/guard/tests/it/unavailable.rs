@@ -65,6 +65,16 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_named_to_a
     join_all(buyers).await;
 }
 
+/// The clock is paused, so only the timers count, and not the speed of the machine.
+#[tokio::test(start_paused = true)]
+async fn a_server_that_hangs_is_named_to_all_waiters_within_3_seconds() {
+    let guards = guards(&stranger("").await);
+    let began = tokio::time::Instant::now();
+    join_all(RIVALS.repeat(3).into_iter().map(|strategy| is_unavailable(&guards, strategy, "it hangs")))
+        .await;
+    assert!(began.elapsed() <= Duration::from_secs(3), "{:?}", began.elapsed());
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards() {
     join_all(RIVALS.map(async |strategy| {

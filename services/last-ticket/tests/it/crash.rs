@@ -5,6 +5,8 @@
 use std::time::{Duration, Instant};
 
 use buyers::{Order, Record};
+use last_ticket::SuiteConfig;
+use service_kit::args::defaults;
 use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
 
@@ -112,6 +114,20 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     );
     assert_every_sale_stands(&door, &[seen, again].concat(), BUYERS.into()).await;
     assert!(program.terminate(WITHIN).await.success());
+}
+
+/// The tests above leave time for a busy machine. Of the promised 30 seconds, the waits with a setting may use 20. The rest is
+/// for billing's claim of a payment, and for the work.
+#[test]
+fn the_default_waits_after_a_crash_fit_into_the_promised_time() {
+    let (shop, checkout, billing): (SuiteConfig, checkout::Config, billing::Config) =
+        (defaults(), defaults(), defaults());
+    let waits = shop.session_ttl
+        + shop.recovery_stale
+        + checkout.recovery_every
+        + shop.settle_after
+        + billing.settle_every;
+    assert!(waits <= Duration::from_secs(20), "{waits:?}");
 }
 
 /// All test cards, so that the crash finds payments in every state.

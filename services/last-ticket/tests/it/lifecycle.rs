@@ -75,6 +75,8 @@ async fn a_stop_waits_neither_for_watchers_nor_for_slow_cards_and_loses_no_purch
     })
     .await;
     assert!(program.terminate(WITHIN).await.success());
+    // A stream for which the stop had waited would be cut in the middle.
+    watcher.bytes().await.expect("the stream has a proper end");
     let told = buyer.await.unwrap().expect("a purchase under way is answered");
     assert!(matches!(told.status, 201 | 202), "{} {}", told.status, told.body);
 
