@@ -1,7 +1,6 @@
 //! The suite in the process of the test.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use last_ticket::{Suite, SuiteConfig};
 use service_kit::Secret;
@@ -31,12 +30,6 @@ impl AllInOne {
 
     pub(crate) async fn in_database(db: TestDb) -> Self {
         Self::start(Some(db), |_| {}).await
-    }
-
-    /// A suite whose sessions live for three seconds, for a test that waits until a lock expires. Shorter ones also expire
-    /// when a busy machine stalls for a second.
-    pub(crate) async fn with_short_sessions(db: TestDb) -> Self {
-        Self::start(Some(db), |config| config.session_ttl = Duration::from_secs(3)).await
     }
 
     /// Returns `None` if there is no PostgreSQL. With `CI` set, the test then fails.
