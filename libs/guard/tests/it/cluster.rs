@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use guard::{ClientConfig, GuardError, Guards, WriteRule};
+use guard::{ClientConfig, GuardError, Guards, WriteRule, fence};
+use service_db::Db;
 use service_kit::{Metrics, Secret};
 use testkit::{LockCluster, eventually};
 use ticketing_types::{ChargeStrategy, Strategy};
@@ -216,4 +217,18 @@ async fn checkout_and_billing_allow_a_batching_delay() {
     assert!(seconds.await >= 0.02, "{}", metrics.encode());
     guards.close().await;
     cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_late_read_of_an_earlier_holder_does_not_lower_the_fence() {
+    let (cluster, database) = (LockCluster::start(1).await, testkit::sqlite());
+    let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
+    let guards = guards_of(&cluster, "one");
+    // Two different locks give two tokens without a wait for an expiry.
+    let mut earlier = guards.enter(Strategy::Raft, &names()[..1], LONG).await.expect("free");
+    let mut later = guards.enter(Strategy::Raft, &names()[1..], LONG).await.expect("free");
+    for holder in [&mut later, &mut earlier] {
+        fence::read(&db, "payment", holder).await.expect("a read");
+    }
+    assert_eq!(fence::show(&db, "payment").await.expect("a read"), (token(later.rule).cast_signed(), None));
 }

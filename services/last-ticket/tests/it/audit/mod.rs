@@ -98,6 +98,9 @@ testkit::for_each_engine! {
             assert!(findings.contains(&format!("…{} {finding}", &id[30..])), "{sql}: {findings}");
             database.restore().await;
         }
+        assert!(shop.database("inventory").await.edit("update event set max_per_buyer = 1").await);
+        let findings = shop.verdict(None).await.1;
+        assert!(findings.contains("completed has 2 seats, but the limit per buyer is 1"), "{findings}");
         shop.stop().await;
     }
 }
