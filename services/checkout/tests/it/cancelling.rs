@@ -126,16 +126,19 @@ for_each_engine! {
 async fn the_answer_waits_until_the_cancellation_is_saved_also_beyond_the_budget() {
     let db = testkit::sqlite();
     let store = crate::store::open(&db).await;
-    let shop =
-        Shop::open_with(db, 5, 1, |config| (config.lock_wait, config.budget) = (SOON, Duration::ZERO)).await;
-    let id = shop.buy("k-1", &order("ann", 1)).await.id();
+    let shop = Shop::open_with(db, 5, 1, |config| {
+        (config.lock_wait, config.budget) = (Duration::ZERO, Duration::from_millis(50))
+    })
+    .await;
+    let bought = async || Some(shop.buy("k-1", &order("ann", 1)).await).filter(|answer| answer.status == 201);
+    let id = testkit::eventually(SOON, "a ticket", bought).await.id();
     shop.rest().await;
     // SQLite has one writer, so the cancellation waits for this transaction.
     let cancelling = store.db.write(|tx| async {
         let cancelling =
             tokio::spawn(Answer::of(shop.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))));
         // The pause only gives a wrong instance time to answer.
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::sleep(Duration::from_millis(300)).await;
         assert!(!cancelling.is_finished(), "{:?}", cancelling.await);
         Ok(tx.commit(cancelling))
     });
