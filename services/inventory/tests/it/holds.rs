@@ -91,6 +91,18 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
+    async fn a_hold_between_the_read_and_the_write_counts_against_the_limit(db: TestDb) {
+        let shop = Shop::open(&db, 1).await;
+        shop.event_with(json!({ "id": "gala", "capacity": 100, "max_per_buyer": 1 })).await;
+        let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ann", &[("gala", 1)]));
+        let slow = shop.place_behind(&stop, 0, "slow", &wish, Strategy::Atomic);
+        stop.reached_by(1).await;
+        shop.place(0, "fast", &wish, Strategy::Atomic).await.is(201);
+        stop.release().await;
+        slow.await.expect("no panic").is_problem(422, "limit-reached");
+        shop.close().await;
+    }
+
     async fn a_buyer_gets_no_more_than_the_limit(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
