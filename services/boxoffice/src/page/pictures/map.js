@@ -90,7 +90,7 @@ function drawPurchase(bought) {
       bought && text(1216, 174, "t20 end soft", t("It took {0} ms", Math.round(bought.ms)))),
     call(390, 660, 188, `1. ${t("Hold a seat")}`),
     group("", call(340, 906, 144, `2. ${t("Charge the card")}`), arrow(1042, 1098, 350, stroke)),
-    group("", result(108, "sold", "{0} ticket"), result(1080, "charged", "{0} charge")));
+    group("", result(108, "sold", "{0} ticket"), result(1160, "charged", "{0} charge")));
 }
 
 /** @param {Place} place */
