@@ -154,20 +154,6 @@ pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> a
     }
 }
 
-/// Runs a measurement until it ends, or until Ctrl-C. From its first attack on, goose receives this signal in place of
-/// the program.
-pub(crate) async fn until_ctrl_c<T>(measure: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let ctrl_c = async {
-        while !goose::is_killswitch_triggered() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::select! {
-        result = measure => result,
-        () = ctrl_c => Err(anyhow!("interrupted")),
-    }
-}
-
 /// Returns the reason of an error, which goose's own messages leave out.
 fn explain(error: GooseError) -> anyhow::Error {
     match error {

@@ -17,9 +17,9 @@ use self::meter::Meter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
 use crate::experiment::Experiment;
+use crate::plans;
 use crate::report::{self, Comparison, Profiles};
 use crate::target::Target;
-use crate::{attack, plans};
 
 /// Runs the comparison, writes the reports, and returns the exit status.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
@@ -38,7 +38,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
-        let (report, first_rounds) = attack::until_ctrl_c(rounds.run()).await?;
+        let (report, first_rounds) = rounds.run().await?;
         meter.print(&report::experiment(&report));
         if experiment == Experiment::LastTickets {
             strategies = report.sides.iter().map(|side| side.result.clone()).collect();

@@ -33,9 +33,8 @@ fn run(args: Args) -> anyhow::Result<u8> {
     match args.command {
         Command::Run(args) => loadtest::run::run(args),
         Command::Compare(args) => {
-            if args.script.is_some() {
-                goose_k6::keep_ctrl_c_from_goose();
-            }
+            // goose forgets Ctrl-C whenever it starts an attack, and each round is one.
+            goose_k6::keep_ctrl_c_from_goose();
             until_signal(loadtest::compare::run(&args))
         }
         Command::Sale(args)
@@ -45,7 +44,10 @@ fn run(args: Args) -> anyhow::Result<u8> {
             describe_goose()
         }
         Command::Sale(args) => until_signal(loadtest::sale::run(*args)),
-        Command::Throughput(args) => until_signal(loadtest::throughput::run(&args)),
+        Command::Throughput(args) => {
+            goose_k6::keep_ctrl_c_from_goose();
+            until_signal(loadtest::throughput::run(&args))
+        }
         Command::Completions { shell } => {
             kit_output::completions(shell, Args::command(), "loadtest");
             Ok(0)

@@ -18,8 +18,8 @@ use ticketing_types::Strategy;
 use self::measure::{Figure, Run};
 use self::ratio::Ratio;
 use crate::cli::ThroughputArgs;
+use crate::report;
 use crate::target::Target;
-use crate::{attack, report};
 
 /// The exit status if requests got no answer.
 const EXIT_UNKNOWN: u8 = 2;
@@ -46,12 +46,12 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
         let order: Vec<_> = (0..contenders.len()).map(|turn| (round + turn) % contenders.len()).collect();
         if round > 0 && args.against.is_some() {
             for &at in &order {
-                attack::until_ctrl_c(contenders[at].replace_shop(args)).await?;
+                contenders[at].replace_shop(args).await?;
             }
         }
         for &strategy in args.strategies.iter().cycle().skip(round).take(args.strategies.len()) {
             for &at in &order {
-                attack::until_ctrl_c(contenders[at].measure(args, strategy, round)).await?;
+                contenders[at].measure(args, strategy, round).await?;
             }
         }
     }
