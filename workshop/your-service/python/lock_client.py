@@ -1,38 +1,62 @@
 """A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.10.
 
     locks = LockClient(["http://127.0.0.1:8501", "http://127.0.0.1:8502", "http://127.0.0.1:8503"])
-    with locks.lock("report", wait=10) as grant:
+    with locks.lock("report", wait=10) as grant:  # in an `async def`, write `async with`
         write_report(grant.fencing_token)  # the database must check the token
 
-Each `with` block has its own session, and a thread that keeps it alive. So threads can share a client, and closing the
-session cleans up after any error. If the close does not arrive, or the process dies, the session expires.
-A lock is not reentrant: a second block with the same name waits for the first. After a fork, create a new client.
+Threads, tasks and forked children can share a client, and it needs no closing. Each block has its own session, and closing
+the session cleans up after any error. If the close does not arrive, or the process dies, the session expires.
+A lock is not reentrant: a second block with the same name waits for the first.
 Python can raise Ctrl-C just before the end of a block begins. Then the lock is held until that exception is dropped.
+
+The file has four parts: what you call, the protocol, HTTP, and one background thread that sends all requests. Your thread
+or task only waits for that thread, so a cancellation cannot interrupt the protocol.
 """
 
+import _thread
+import asyncio
+import atexit
+import concurrent.futures
+import functools
 import http.client
+import inspect
+import io
+import ipaddress
 import json
 import math
+import os
 import random
+import selectors
 import socket
+import ssl
+import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+import weakref
+from collections.abc import AsyncIterator, Callable
+from concurrent.futures import Future
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
-from weakref import WeakValueDictionary
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
+ANSWER_BYTES_MAX = 65536
 
 # All times are in seconds.
 WAIT_MAX = 60.0  # the cluster's limit
 ANSWER_TIME = 1.0  # for one node; then the next one is asked
-ELECTION_TIME = 4.0  # how long after its wait an acquire still looks for a leader
+LAST_ANSWER_TIME = 0.5  # for an answer that is on its way when a wait ends or is cancelled
+ELECTION_TIME = 4.0  # how long the end of a block waits for a leader to confirm the release
 KEEP_ALIVE_MAX = 2.0  # between two keep-alives of a long session; they also find a new leader
+ADDRESS_TIME = 5.0  # how long the addresses of a host name are reused
 CHECK_EVERY = 0.1
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
+
+
+# Part 1: what you call.
 
 
 class LockError(Exception):
@@ -40,11 +64,366 @@ class LockError(Exception):
 
 
 class LockTimeout(LockError):
-    """Other clients or threads held the lock, or were ahead in the queue, for the whole wait."""
+    """Other clients, threads or tasks held the lock, or were ahead in the queue, for the whole wait."""
 
 
 class LockUnavailable(LockError):
     """No leader answered in time, or the cluster is at one of its limits. Retry later."""
+
+
+class LockClient:
+    """Takes locks at the nodes in `urls`: a list, or one text with commas. With https, list every node.
+
+    `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
+    client token, if it has one. `label` names this client in `lockctl list`. `ssl_context` says which certificates to
+    trust, if not those of the system.
+    """
+
+    def __init__(
+        self,
+        urls: str | list[str],
+        *,
+        ttl: float = 5.0,
+        token: str | None = None,
+        label: str = "",
+        ssl_context: ssl.SSLContext | None = None,
+    ) -> None:
+        nodes = [_Node.parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
+        # A short session needs time to ask another node before it ends.
+        answer_time = min(ANSWER_TIME, max(ttl / 4, 0.25))
+        self._cluster = _Cluster(nodes, (token or "").strip(), ssl_context, answer_time)
+        self._ttl = ttl
+        self._label = label
+        self._token_floor = 0
+
+    def lock(self, *names: str, wait: float = 10.0) -> "Lock":
+        """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated function.
+
+        Waits up to `wait` seconds for them, or raises a LockError. If the nodes do not answer, the error can come about half
+        a second later, and a wait below one second counts as one second.
+        """
+        return Lock(self, names, wait)
+
+    def raise_token_floor(self, token: int) -> None:
+        """Makes later tokens higher than the one that your database has stored, also if the cluster has lost its data.
+
+        Sends no request, so async code can call it, too.
+        """
+        with _background().mutex:
+            self._token_floor = max(self._token_floor, token)
+
+
+class Lock:
+    """The result of `LockClient.lock`. It serves one block, or decorates functions."""
+
+    def __init__(self, client: LockClient, names: tuple[str, ...], wait: float) -> None:
+        self._client = client
+        self._names = names
+        self._wait = wait
+        self._used = threading.Lock()
+
+    def __enter__(self) -> "Grant":
+        _refuse_in_event_loop("`with locks.lock(...)`", "`async with locks.lock(...)`")
+        self._request = self._new_request()
+        try:
+            self._request.start()
+            return self._request.grant.result()
+        except BaseException:
+            self._request.release()
+            raise
+
+    def __exit__(self, *_: object) -> None:
+        closed = self._request.release()
+        if closed and not _callers_loop():
+            concurrent.futures.wait([closed], ELECTION_TIME)
+
+    async def __aenter__(self) -> "Grant":
+        self._request = self._new_request()
+        try:
+            self._request.start()
+            await _wait_for_future(self._request.grant, None)
+            return self._request.grant.result()
+        except BaseException:
+            self._request.release()
+            raise
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        # The release begins before the first `await`, so a further cancellation only ends the wait for its confirmation.
+        closed = self._request.release()
+        if closed and kind is not GeneratorExit:  # a coroutine that is being destroyed cannot wait
+            await _wait_for_future(closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME)
+
+    def __call__(self, function: _Function) -> _Function:
+        too_late = (
+            "this function does its work after the call has returned, so the decorator would protect nothing; "
+            "write `with locks.lock(...)` or `async with locks.lock(...)` inside it"
+        )
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(too_late)
+
+        async def locked_async(*args: Any, **kwargs: Any) -> Any:
+            async with Lock(self._client, self._names, self._wait):
+                return await function(*args, **kwargs)
+
+        def locked(*args: Any, **kwargs: Any) -> Any:
+            _refuse_in_event_loop("`@locks.lock(...)` on a plain `def`", "it directly above an `async def`")
+            with Lock(self._client, self._names, self._wait):
+                result = function(*args, **kwargs)
+            if inspect.iscoroutine(result) or inspect.isasyncgen(result):  # another decorator has hidden an `async def`
+                raise TypeError(too_late)
+            return result
+
+        return cast(_Function, functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked))
+
+    def _new_request(self) -> "_Request":
+        if not 0 <= self._wait <= WAIT_MAX:
+            raise ValueError(f"the wait must be 0 to {WAIT_MAX:g} seconds, not {self._wait}")
+        if not all(isinstance(name, str) for name in self._names):
+            raise TypeError('give each name as its own argument, as in lock("a", "b")')
+        if not self._used.acquire(blocking=False):
+            raise RuntimeError("this result of `locks.lock(...)` was used before; call it again for each block")
+        return _Request(self._client, self._names, self._wait, owner=self)
+
+
+class Grant:
+    """Locks that are held. The process can be paused after any check, so only the fencing token protects your data."""
+
+    def __init__(self, fencing_token: int, session: "_Session") -> None:
+        self.fencing_token = fencing_token
+        self._session = session
+
+    def is_lost(self) -> bool:
+        """Is true before another client can get the locks, with two exceptions that only the next keep-alive shows.
+
+        These are an administrator's break, and a cluster that has lost its data. In a forked child, the parent's grants are lost.
+        """
+        return self._session.has_ended()
+
+    def wait_until_lost(self, timeout: float | None = None) -> bool:
+        """Sleeps until the locks are lost, or for `timeout` seconds. Returns whether they are lost."""
+        if timeout != 0:
+            _refuse_in_event_loop("`grant.wait_until_lost()`", "`await grant.wait_until_lost_async()`")
+        until = math.inf if timeout is None else _now() + timeout
+        while seconds := self._session.time_to_next_check(until):
+            time.sleep(seconds)
+        return self.is_lost()
+
+    async def wait_until_lost_async(self, timeout: float | None = None) -> bool:
+        """Does the same as `wait_until_lost`, while other tasks run."""
+        until = math.inf if timeout is None else _now() + timeout
+        while seconds := self._session.time_to_next_check(until):
+            await asyncio.sleep(seconds)
+        return self.is_lost()
+
+
+def _refuse_in_event_loop(blocking: str, instead: str) -> None:
+    if _callers_loop():
+        raise RuntimeError(
+            f"{blocking} would stop all tasks of this event loop; write {instead}, "
+            "or call your function with `await asyncio.to_thread(...)`"
+        )
+
+
+def _callers_loop() -> asyncio.AbstractEventLoop | None:
+    with suppress(RuntimeError):
+        return asyncio.get_running_loop()
+    return None
+
+
+# Part 2: the protocol. Its coroutines run on the background thread.
+
+
+class _Request:
+    """The work for one block: waits for its turn in this client, and then for the grant. Ends when its session is closed."""
+
+    def __init__(self, client: LockClient, names: tuple[str, ...], wait: float, owner: Lock) -> None:
+        self.client = client
+        self.names = names
+        self.wait_until = _now() + wait
+        self.retry_until = _now() + max(wait, ANSWER_TIME)
+        self.grant: Future[Grant] = Future()
+        self._owner = weakref.ref(owner)
+        self._owners_loop = _callers_loop()
+        self._background = _background()
+        self._released_at = math.inf
+        self._has_turn = asyncio.Event()
+        self._session: _Session | None = None
+        self._closed: Future[None] | None = None
+
+    def start(self) -> None:
+        self._closed = asyncio.run_coroutine_threadsafe(self._run(), self._background.loop())
+
+    def release(self) -> Future[None] | None:
+        """Ends the wait or releases the locks, and returns at once. The result, if any, completes when the session is closed."""
+        self._released_at = _now()
+        if self._closed is None or self._background is not _background():  # a forked child leaves the locks to its parent
+            return None
+        self._background.finish_before_exit(self._closed)
+        self._background.loop().call_soon_threadsafe(self._wake)
+        return self._closed
+
+    def is_abandoned(self) -> bool:
+        """Is true after the block, and if the end of the block will never run or belongs to the parent process."""
+        if self._owners_loop and self._owners_loop.is_closed():
+            return True
+        return self._released_at < math.inf or self._owner() is None or self._background is not _background()
+
+    def is_overdue(self) -> bool:
+        return _now() > min(self.retry_until, self._released_at) + LAST_ANSWER_TIME
+
+    def _wake(self) -> None:
+        self._has_turn.set()
+        if self._session:
+            self._session.ended.set()
+
+    async def _run(self) -> None:
+        keepers = []
+        try:
+            async with self._turn():
+                # If a session ends before the grant, a new one waits for the rest of the time.
+                while not self.grant.done() and not self.is_abandoned():
+                    session = self._session = _Session(self)
+                    await session.open()
+                    keepers.append(asyncio.create_task(session.keep_alive_and_close()))
+                    try:
+                        if (token := await session.acquire()) is not None:
+                            self.grant.set_result(Grant(token, session))
+                            await session.ended.wait()
+                    finally:
+                        session.ended.set()
+        except Exception as error:
+            self.grant.set_exception(error)
+        await asyncio.gather(*keepers)
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncIterator[None]:
+        """Most requests of a rush wait here. The keep-alives of hundreds of sessions would leave no time for the holder."""
+        key = (self.client, frozenset(self.names))
+        queue = self._background.queues.setdefault(key, [])
+        queue.append(self._has_turn)
+        try:
+            if len(queue) > SESSIONS_PER_LOCK and not await _wait_for_event(self._has_turn, self.wait_until - _now()):
+                if failure := self.client._cluster.failure:
+                    raise _no_leader(failure)
+                raise LockTimeout(f"other threads or tasks hold {', '.join(self.names)}, or wait for it")
+            yield
+        finally:
+            queue.remove(self._has_turn)
+            for has_turn in queue[:SESSIONS_PER_LOCK]:
+                has_turn.set()
+            if not queue:
+                del self._background.queues[key]
+
+
+class _Session:
+    """Makes the four calls of the HTTP API: open, acquire, keep-alive and close."""
+
+    def __init__(self, request: _Request) -> None:
+        self.ended = asyncio.Event()
+        self._request = request
+        self._cluster = request.client._cluster
+        self._ttl = request.client._ttl
+        self._path = f"/v1/sessions/{uuid.uuid4()}"
+        self._renewed_at = -math.inf
+        self._has_expired = False
+
+    async def open(self) -> None:
+        request, client = self._request, self._request.client
+        body = {"ttl_ms": round(self._ttl * 1000), "label": client._label, "token_floor": client._token_floor}
+        # A cancellation does not stop this call at once: the close could overtake it, and the session would stay open.
+        answer = await self._cluster.call(_Call("PUT", self._path, body, request.is_overdue, request.retry_until))
+        if answer.status not in (200, 201):
+            raise answer.error()
+        self._renewed_at = answer.sent_at
+
+    async def acquire(self) -> int | None:
+        """Returns the fencing token, or None if the session has ended or the cluster has dropped the request."""
+        request, asked_at = self._request, _now()
+        wait = max(0.0, request.wait_until - asked_at)
+        body = {"acquire_id": 1, "names": request.names, "wait_ms": round(wait * 1000)}
+        path = f"{self._path}/acquisitions"
+        held = f"another client holds {', '.join(request.names)}"
+        try:
+            answer = await self._cluster.call(
+                _Call("POST", path, body, lambda: self.has_ended() or request.is_overdue(), request.retry_until, wait)
+            )
+        except LockUnavailable:
+            if _now() < request.retry_until:
+                return None
+            # A new leader counts the wait from the beginning, so it answers too late. The keep-alives show that it works.
+            if self._renewed_at > asked_at and not self._cluster.failure:
+                raise LockTimeout(held) from None
+            raise
+        if answer.status == 201:
+            return None if self.has_ended() else int(answer.body["fencing_token"])
+        if answer.reason in ("lock-held", "lock-wait-timeout"):
+            raise LockTimeout(held)
+        # A node releases an acquire whose connection has closed, and tells that to the retry.
+        if answer.reason in ("already-released", "session-expired"):
+            return None
+        raise answer.error()
+
+    async def keep_alive_and_close(self) -> None:
+        with suppress(LockError):
+            while not self.has_ended():
+                if seconds := self.time_to_next_check(self._renewed_at + min(self._ttl / 3, KEEP_ALIVE_MAX)):
+                    await _wait_for_event(self.ended, seconds)
+                    continue
+                answer = await self._cluster.call(_Call("POST", f"{self._path}/keep-alive", {}, self.has_ended))
+                if answer.status != 200 or answer.body.get("broken", True):
+                    break
+                self._renewed_at = answer.sent_at
+        # First tell the caller, then the cluster, which grants the locks to the next client at once.
+        self.ended.set()
+        expired_at = _now() + self._ttl + ELECTION_TIME
+        with suppress(LockError):
+            await self._cluster.call(_Call("DELETE", self._path, None, lambda: _now() > expired_at))
+
+    def has_ended(self) -> bool:
+        # Reads the clock itself: after a pause, the caller may run before the background thread.
+        if self._time_left() <= 0:
+            self._has_expired = True
+        return self._has_expired or self.ended.is_set() or self._request.is_abandoned()
+
+    def time_to_next_check(self, until: float) -> float:
+        """Returns 0 when the session has ended, or the time `until` has come."""
+        return 0 if self.has_ended() else max(0, min(CHECK_EVERY, until - _now(), self._time_left()))
+
+    def _time_left(self) -> float:
+        # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different speeds.
+        return self._renewed_at + self._ttl * 0.99 - _now()
+
+
+# Part 3: HTTP, and the search for the leader.
+
+
+class _Node(NamedTuple):
+    scheme: str
+    host: str
+    port: int
+
+    @staticmethod
+    def parse(url: str) -> "_Node":
+        with suppress(ValueError):
+            parts = urlsplit(url.strip())
+            if parts.scheme in ("http", "https") and parts.hostname and not parts.path.strip("/"):
+                port = parts.port or (443 if parts.scheme == "https" else 80)
+                return _Node(parts.scheme, parts.hostname.encode("idna").decode(), port)
+        without_password = url.rpartition("@")[2]
+        raise ValueError(f"the URL of a lock node is http://HOST:PORT or https://HOST:PORT, not {without_password!r}")
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+@dataclass
+class _Call:
+    method: str
+    path: str
+    body: object
+    give_up: Callable[[], bool]  # also stops the wait for an answer
+    retry_until: float = math.inf  # a round through the nodes that ends after this time is the last
+    wait: float = 0  # how long the leader may keep the call in its queue
 
 
 @dataclass
@@ -67,207 +446,261 @@ class _Answer:
 
     def error(self) -> LockError:
         kind = LockUnavailable if self.status == 429 else LockError
-        return kind(f"the lock cluster answered {self.status} {self.reason}: {self.body.get('detail', '')}")
+        return kind(f"the lock cluster answered {self}")
+
+    def __str__(self) -> str:
+        return _printable(f"{self.status} {self.reason}: {self.body.get('detail', '')}")
 
 
-class LockClient:
-    """Takes locks at the nodes in `urls`: a list, or one text with commas.
-
-    `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
-    client token, if it has one. `label` names this client in `lockctl list`.
-    """
-
-    def __init__(self, urls: str | list[str], *, ttl: float = 5.0, token: str | None = None, label: str = "") -> None:
-        self._nodes = [_address(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
-        if not self._nodes:
+class _Cluster:
+    def __init__(self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float) -> None:
+        if not nodes:
             raise ValueError("a lock client needs the URL of at least one node")
-        self._ttl = ttl
-        self._label = label
-        self._headers = {"Content-Type": "application/json"}
-        if token:
-            self._headers["Authorization"] = f"Bearer {token.strip()}"
-        self._leader = self._nodes[0]  # only a hint, so threads may overwrite it
-        self._token_floor = 0
-        self._queues: WeakValueDictionary[frozenset[str], threading.Semaphore] = WeakValueDictionary()
-        self._mutex = threading.Lock()
+        if tls is None and any(node.scheme == "https" for node in nodes):
+            tls = ssl.create_default_context()
+        if tls and any(node.scheme == "http" for node in nodes):
+            raise ValueError("with TLS, every URL must begin with https://, or some requests would not be encrypted")
+        if not token.isprintable():
+            raise ValueError("the token must be one line of text")
+        self.failure = ""  # the last one since a leader has answered
+        self._nodes = nodes
+        self._leader = nodes[0]
+        self._token = token
+        self._tls = tls
+        self._answer_time = answer_time
 
-    @contextmanager
-    def lock(self, *names: str, wait: float = 10.0) -> Iterator["Grant"]:
-        """Holds all of `names` during a `with` block. Waits up to `wait` seconds for them, or raises a LockError."""
-        if not 0 <= wait <= WAIT_MAX:
-            raise ValueError(f"the wait must be 0 to {WAIT_MAX:g} seconds, not {wait}")
-        if not all(isinstance(name, str) for name in names):
-            raise TypeError('give each name as its own argument, as in lock("a", "b")')
-        wait_until = _now() + wait
-        with self._mutex:
-            queue = self._queues.setdefault(frozenset(names), threading.Semaphore(SESSIONS_PER_LOCK))
-        # Most threads of a rush wait here. The keep-alives of hundreds of sessions would leave no time for the holder.
-        if not queue.acquire(timeout=wait):
-            raise LockTimeout(f"other threads hold {', '.join(names)}, or wait for it")
-        try:
-            while True:
-                with closing(_Session(self, wait_until + ELECTION_TIME)) as session:
-                    token = session.acquire(names, wait_until)
-                    if token is not None:
-                        yield Grant(token, session)
-                        return
-                # The session has ended before the grant. A new one waits for the rest of the time.
-        finally:
-            queue.release()
-
-    def raise_token_floor(self, token: int) -> None:
-        """Makes later tokens higher than the one that your database has stored, also if the cluster has lost its data."""
-        with self._mutex:
-            self._token_floor = max(self._token_floor, token)
-
-    def _call(self, method: str, path: str, body: object, give_up: Callable[[], bool], wait: float = 0) -> _Answer:
+    async def call(self, call: _Call) -> _Answer:
         """Sends the same request to one node after the other, until the leader answers it."""
-        untried: list[tuple[str, int]] = []
-        last = "no time was left"
-        while not give_up():
-            untried = untried or [self._leader, *random.sample(self._nodes, len(self._nodes))]
-            node = untried[0]
+        while not call.give_up():
+            if answer := await self._ask_each_node(call):
+                return answer
+            if _now() > call.retry_until:
+                break
+            await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
+        raise _no_leader(self.failure or "no answer")
+
+    async def _ask_each_node(self, call: _Call) -> _Answer | None:
+        nodes = list(dict.fromkeys([self._leader, *random.sample(self._nodes, len(self._nodes))]))
+        untrusted = 0
+        for node in nodes:
             try:
-                answer = self._send(node, method, path, body, give_up, wait)
-                if answer.is_final:
-                    self._leader = node
-                    return answer
-                last = f"{node[0]}:{node[1]} answered {answer.status} {answer.reason}: {answer.body.get('detail', '')}"
-                # The leader may be missing from our list. It comes last, because a follower also names one that has died.
-                if "leader" in answer.body and (named := _address(answer.body["leader"]["client_url"])) not in self._nodes:
-                    self._nodes = [*self._nodes, named]
-                    untried.append(named)
-            except (OSError, http.client.HTTPException, ValueError) as error:
+                answer = await self._send_while_useful(node, call)
+            except (OSError, ValueError, asyncio.TimeoutError, http.client.HTTPException) as error:
                 # The outcome is unknown. A retry is safe, because the cluster recognizes the ids.
-                last = f"{node[0]}:{node[1]}: {error}"
-            untried = [other for other in untried if other != node]
-            if not untried:
-                time.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
-        raise LockUnavailable(f"no leader of the lock cluster answered in time ({last})")
+                self.failure = f"{node}: {_printable(str(error)) or 'no answer'}"
+                untrusted += isinstance(error, ssl.SSLCertVerificationError)
+                continue
+            if answer is None:
+                return None
+            if answer.is_final:
+                self._leader, self.failure = node, ""
+                return answer
+            self.failure = f"{node} answered {answer}"
+            if self._tls and answer.reason == "not-leader":
+                self.failure += "; with https, the client needs the URL of every node"
+            # The leader may be missing from our list. It comes last, because a follower also names one that has died.
+            if (named := self._named_leader(answer)) and named not in self._nodes:
+                self._nodes.append(named)
+                nodes.append(named)
+        if untrusted == len(nodes):
+            raise LockError(f"no lock node has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})")
+        return None
 
-    def _send(
-        self, node: tuple[str, int], method: str, path: str, body: object, give_up: Callable[[], bool], wait: float
-    ) -> _Answer:
-        leader, sent_at = self._leader, _now()
-        # A short session needs time to ask another node before it ends.
-        answer_time = min(ANSWER_TIME, max(self._ttl / 4, 0.25))
-        with closing(http.client.HTTPConnection(*node, timeout=answer_time)) as connection:
-            connection.request(method, path, None if body is None else json.dumps(body).encode(), self._headers)
-            # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
-            while not _is_readable(connection.sock):
-                if give_up() or _now() > sent_at + wait + answer_time or self._leader not in (leader, node):
-                    raise TimeoutError("no answer")
-            connection.sock.settimeout(answer_time)
-            response = connection.getresponse()
-            return _Answer(response.status, json.loads(response.read() or "{}"), sent_at)
+    def _named_leader(self, answer: _Answer) -> _Node | None:
+        # A node names the address behind the TLS proxy. A request to it would show the token and the session's id.
+        match answer.body:
+            case {"leader": {"client_url": str(url)}} if not self._tls and url.startswith("http://"):
+                with suppress(ValueError):
+                    return _Node.parse(url)
+        return None
 
+    async def _send_while_useful(self, node: _Node, call: _Call) -> _Answer | None:
+        leader = self._leader
+        sending = asyncio.create_task(self._send(node, call))
+        # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
+        while not call.give_up() and self._leader in (leader, node):
+            await asyncio.wait([sending], timeout=CHECK_EVERY)
+            if sending.done():
+                return sending.result()
+        sending.cancel()
+        sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
+        return None
 
-class Grant:
-    """Locks that are held. The process can be paused after any check, so only the fencing token protects your data."""
-
-    def __init__(self, fencing_token: int, session: "_Session") -> None:
-        self.fencing_token = fencing_token
-        self._session = session
-
-    def is_lost(self) -> bool:
-        """Is true before another client can get the locks, with two exceptions that only the next keep-alive shows.
-
-        These are an administrator's break, and a cluster that has lost its data.
-        """
-        return self._session.has_ended()
-
-    def wait_until_lost(self, timeout: float | None = None) -> bool:
-        """Sleeps until the locks are lost, or for `timeout` seconds. Returns whether they are lost."""
-        return self._session.sleep(math.inf if timeout is None else timeout)
-
-
-class _Session:
-    def __init__(self, client: LockClient, deadline: float) -> None:
-        self._client = client
-        self._deadline = deadline
-        self._path = f"/v1/sessions/{uuid.uuid4()}"
-        self._ended = threading.Event()
-        body = {"ttl_ms": round(client._ttl * 1000), "label": client._label, "token_floor": client._token_floor}
-        answer = client._call("PUT", self._path, body, lambda: _now() > deadline)
-        if answer.status not in (200, 201):
-            raise answer.error()
-        self._extend(answer)
-        self._thread = threading.Thread(target=self._keep_alive, name="lock-session", daemon=True)
-
-    def acquire(self, names: tuple[str, ...], wait_until: float) -> int | None:
-        """Returns the fencing token, or None if the session has ended or the cluster has dropped the request."""
-        # Only here, where the caller closes the session after any exception. Otherwise Ctrl-C could leave the thread running.
-        self._thread.start()
-        wait = max(0.0, wait_until - _now())
-        body = {"acquire_id": 1, "names": names, "wait_ms": round(wait * 1000)}
+    async def _send(self, node: _Node, call: _Call) -> _Answer:
+        sent_at = _now()
+        body = "" if call.body is None else json.dumps(call.body)
+        lines = [f"{call.method} {call.path} HTTP/1.1", f"Host: {node}", "Connection: close"]
+        lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
+        if self._token:
+            lines.append(f"Authorization: Bearer {self._token}")
+        reader, writer = await self._connect(node)
         try:
-            answer = self._client._call(
-                "POST", f"{self._path}/acquisitions", body, lambda: self.has_ended() or _now() > self._deadline, wait
-            )
-        except LockUnavailable:
-            if _now() > self._deadline:
+            writer.write("\r\n".join([*lines, "", body]).encode("latin-1"))
+            # Only the first byte may take as long as the wait. The rest has one limit, however slowly it arrives.
+            first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time)
+            return await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
+        finally:
+            writer.transport.abort()
+
+    async def _connect(self, node: _Node) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        failure: Exception = OSError("the host name was not found")
+        for address in await _background().addresses(node.host, self._answer_time):
+            opening = asyncio.open_connection(address, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None)
+            try:
+                return await asyncio.wait_for(opening, self._answer_time)
+            except ssl.SSLError:
                 raise
-            return None
-        if answer.status == 201:
-            return None if self.has_ended() else int(answer.body["fencing_token"])
-        if answer.reason in ("lock-held", "lock-wait-timeout"):
-            raise LockTimeout(f"another client holds {', '.join(names)}")
-        # A node releases an acquire whose connection has closed, and tells that to the retry.
-        if answer.reason in ("already-released", "session-expired"):
-            return None
-        raise answer.error()
-
-    def has_ended(self) -> bool:
-        # Reads the clock itself: after a pause, the caller may run before the thread that keeps the session alive.
-        if _now() >= self._ends_at:
-            self._ended.set()
-        return self._ended.is_set()
-
-    def sleep(self, seconds: float) -> bool:
-        """Returns early, with True, when the session ends."""
-        until = _now() + seconds
-        while not self.has_ended() and _now() < until:
-            self._ended.wait(min(CHECK_EVERY, until - _now(), self._ends_at - _now()))
-        return self.has_ended()
-
-    def close(self) -> None:
-        """Releases the locks. If the cluster does not answer soon, the thread continues to try."""
-        self._ended.set()
-        if self._thread.is_alive():
-            self._thread.join(ELECTION_TIME)
-
-    def _extend(self, answer: _Answer) -> None:
-        # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different speeds.
-        self._ends_at = answer.sent_at + self._client._ttl * 0.99
-        self._keep_alive_at = answer.sent_at + min(self._client._ttl / 3, KEEP_ALIVE_MAX)
-
-    def _keep_alive(self) -> None:
-        with suppress(LockUnavailable):
-            while not self.sleep(self._keep_alive_at - _now()):
-                answer = self._client._call("POST", f"{self._path}/keep-alive", {}, self.has_ended)
-                if answer.status != 200 or answer.body["broken"]:
-                    break
-                self._extend(answer)
-        # First tell the caller, then the cluster, which grants the locks to the next client at once.
-        self._ended.set()
-        expired_at = _now() + self._client._ttl + ELECTION_TIME
-        with suppress(LockUnavailable):
-            self._client._call("DELETE", self._path, None, lambda: _now() > expired_at)
+            except (OSError, asyncio.TimeoutError) as error:
+                failure = error
+        raise failure
 
 
-def _address(url: str) -> tuple[str, int]:
-    parts = urlsplit(url.strip())
-    if parts.scheme != "http" or not parts.hostname or parts.path.strip("/"):
-        raise ValueError(f"the URL of a lock node is http://HOST:PORT, not {url!r}")
-    return parts.hostname, parts.port or 80
+def _no_leader(failure: str) -> LockUnavailable:
+    return LockUnavailable(f"no leader of the lock cluster answered in time ({failure})")
 
 
-def _is_readable(connection: socket.socket) -> bool:
-    connection.settimeout(CHECK_EVERY)
-    with suppress(TimeoutError):
-        connection.recv(1, socket.MSG_PEEK)
-        return True
-    return False
+def _printable(text: str) -> str:
+    return "".join(filter(str.isprintable, text))
+
+
+async def _read_answer(reader: asyncio.StreamReader, data: bytes, sent_at: float) -> _Answer:
+    """Reads what follows `data`, until `http.client` finds a whole answer in it."""
+    while len(data) <= ANSWER_BYTES_MAX:
+        more = await reader.read(ANSWER_BYTES_MAX)
+        data += more
+        if b"\r\n\r\n" in data:
+            response = http.client.HTTPResponse(cast(socket.socket, _Received(data)))
+            response.begin()
+            # An answer without a length ends with its connection.
+            if response.length is not None or response.chunked or not more:
+                with suppress(http.client.IncompleteRead):
+                    return _Answer(response.status, _json_object(response), sent_at)
+        if not more:
+            raise ConnectionError("the connection was closed without a whole answer")
+    raise ValueError(f"the answer has more than {ANSWER_BYTES_MAX} bytes")
+
+
+def _json_object(response: http.client.HTTPResponse) -> dict[str, Any]:
+    with suppress(ValueError, RecursionError, OverflowError):
+        if isinstance(body := json.loads(response.read() or "{}"), dict):
+            return body
+    raise ValueError(f"the answer has the status {response.status}, and does not come from a lock node")
+
+
+@dataclass
+class _Received:
+    """Takes the place of the socket for `http.client`, which cannot wait for a real one without a thread."""
+
+    data: bytes
+
+    def makefile(self, _mode: str) -> io.BytesIO:
+        return io.BytesIO(self.data)
+
+
+# Part 4: the background thread.
+
+
+class _Background:
+    """All that a forked child must not take over from its parent: the thread with its event loop, the queues and the mutex."""
+
+    def __init__(self) -> None:
+        self.mutex = threading.RLock()
+        self.queues: dict[tuple[LockClient, frozenset[str]], list[asyncio.Event]] = {}
+        self.closing: set[Future[None]] = set()
+        self._lookups: dict[str, Future[list[str]]] = {}
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        with self.mutex:
+            if self._loop is None:
+                loop = asyncio.SelectorEventLoop(_Selector())
+                threading.Thread(target=loop.run_forever, name="lock-client", daemon=True).start()
+                self._loop = loop
+            return self._loop
+
+    def finish_before_exit(self, closed: Future[None]) -> None:
+        self.closing.add(closed)
+        closed.add_done_callback(self.closing.discard)
+
+    async def addresses(self, host: str, timeout: float) -> list[str]:
+        """Uses one short-lived thread for each name. The threads of asyncio refuse work once the main thread has ended."""
+        with suppress(ValueError):
+            return [str(ipaddress.ip_address(host))]
+        if host not in self._lookups:
+            lookup: Future[list[str]] = Future()
+            _thread.start_new_thread(self._look_up, (host, lookup))  # `Thread.start` would block the loop
+            self._lookups[host] = lookup
+        lookup = self._lookups[host]
+        await _wait_for_future(lookup, timeout)
+        return lookup.result() if lookup.done() else []
+
+    def _look_up(self, host: str, lookup: Future[list[str]]) -> None:
+        found = []
+        with suppress(OSError, ValueError):
+            found = [str(info[4][0]) for info in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+        lookup.set_result(found)
+        loop = self.loop()
+        loop.call_soon_threadsafe(loop.call_later, ADDRESS_TIME if found else 0, self._lookups.pop, host)
+
+
+if sys.platform == "win32":
+    _Selector = selectors.SelectSelector
+else:
+
+    class _Selector(selectors.PollSelector):
+        """Uses poll, because a forked child would share an epoll object with its parent."""
+
+        def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+            # Under gevent, your code runs on this thread meanwhile. If it saw our loop, Django would refuse its queries.
+            loop, process = asyncio.get_running_loop(), os.getpid()
+            asyncio._set_running_loop(None)
+            try:
+                return super().select(timeout)
+            finally:
+                while os.getpid() != process:  # gevent's threads survive a fork; the child's copy must send nothing
+                    time.sleep(WAIT_MAX)
+                asyncio._set_running_loop(loop)
+
+
+_backgrounds: dict[int, _Background] = {}
+
+
+def _background() -> _Background:
+    # By process id, because a server that is written in C can fork without running the hooks of Python.
+    return _backgrounds.get(os.getpid()) or _backgrounds.setdefault(os.getpid(), _Background())
+
+
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=_backgrounds.clear)  # a later child can get the id of a parent that has ended
+
+
+@atexit.register
+def _finish_releases() -> None:
+    concurrent.futures.wait(_background().closing.copy(), LAST_ANSWER_TIME)
+
+
+async def _wait_for_future(future: Future[Any], timeout: float | None) -> None:
+    """Waits for another thread. Unlike `asyncio.wrap_future`, it does not pass a cancellation on to that thread."""
+    loop, done = asyncio.get_running_loop(), asyncio.Event()
+
+    def wake(_: object) -> None:
+        with suppress(RuntimeError):  # the loop is closed
+            loop.call_soon_threadsafe(done.set)
+
+    future.add_done_callback(wake)
+    # Not `asyncio.wait_for`: before Python 3.12, it can lose the caller's cancellation.
+    timer = None if timeout is None else loop.call_later(timeout, done.set)
+    try:
+        await done.wait()
+    finally:
+        if timer:
+            timer.cancel()
+
+
+async def _wait_for_event(event: asyncio.Event, timeout: float) -> bool:
+    with suppress(asyncio.TimeoutError):
+        await asyncio.wait_for(event.wait(), timeout)
+    return event.is_set()
 
 
 def _now() -> float:

@@ -1,5 +1,9 @@
-"""Real lock nodes and shops for the tests. `lock-node`, `loadtest` and the Rust shop `my-shop` must be on the PATH."""
+"""Real lock nodes and shops for the tests.
 
+`lock-node`, `loadtest`, the Rust shop `my-shop`, `openssl` and the programs of requirements.txt must be on the PATH.
+"""
+
+import atexit
 import http.client
 import itertools
 import json
@@ -17,8 +21,19 @@ from pathlib import Path
 
 EXAMPLES = Path(__file__).resolve().parent.parent
 PATIENCE = 60
-# Below the ports that the system gives to connections, so that a killed server finds its port free again.
-PORTS = itertools.cycle(range(22000, 23000))
+
+
+def reserve_ports():
+    """Returns 499 ports, and a socket on the port before them that keeps other test processes away."""
+    # Below the ports that the system gives to connections, so that a killed server finds its port free again.
+    for first in range(22000, 26000, 500):
+        with suppress(OSError):
+            return itertools.cycle(range(first + 1, first + 500)), socket.create_server(("127.0.0.1", first))
+    raise AssertionError("no range of ports is free")
+
+
+PORTS, RESERVATION = reserve_ports()
+atexit.register(RESERVATION.close)
 
 
 def free_port():
@@ -81,9 +96,10 @@ class Process:
 
 
 class WithServers(unittest.TestCase):
-    """Each test has its own cluster of three members, which needs a client token."""
+    """Each test has its own cluster, which needs a client token."""
 
     TOKEN = "a token for the tests"
+    MEMBERS = (1, 2, 3)
 
     def setUp(self):
         folder = tempfile.TemporaryDirectory()
@@ -91,7 +107,7 @@ class WithServers(unittest.TestCase):
         self.folder = Path(folder.name)
         self.threads = ThreadPoolExecutor(64)
         self.addCleanup(self.threads.shutdown, cancel_futures=True)
-        self.ports = {id: free_port() for id in (1, 2, 3)}
+        self.ports = {id: free_port() for id in self.MEMBERS}
         self.urls = [f"http://127.0.0.1:{port}" for port in self.ports.values()]
         self.env = {
             "LOCK_NODE_MEMBERS": " ".join(f"{id}=127.0.0.1:{free_port()},127.0.0.1:{p}" for id, p in self.ports.items()),

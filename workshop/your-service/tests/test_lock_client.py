@@ -1,62 +1,17 @@
 """The Python lock client, against a real cluster."""
 
-import json
 import sys
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from unittest.mock import patch
 
-from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
+from clients import WithClients
+from servers import EXAMPLES, PATIENCE, free_port, until
 
 # `servers` puts its folder on the path.
 from lock_client import LockClient, LockError, LockTimeout, LockUnavailable
 
 
-class LockClientTests(WithServers):
-    def setUp(self):
-        super().setUp()
-        self.start_nodes(1, 2, 3)
-        self.leader()
-
-    def client(self, urls=None, **settings):
-        return LockClient(urls or self.urls, **{"token": self.TOKEN, **settings})
-
-    def take(self, client, name="door"):
-        with client.lock(name, wait=PATIENCE) as grant:
-            return grant.fencing_token
-
-    def wait_for_a_waiter(self):
-        until(lambda: any(lock["waiters"] for lock in self.locks()), "a waiter")
-
-    def assert_nothing_is_left(self):
-        until(lambda: self.ask(self.leader(), "/v1/cluster")[1]["sessions"] == 0, "the end of all sessions")
-        self.assertEqual(self.locks(), [])
-
-    def proxy(self, loses_reply):
-        """Returns the URL of a proxy to the leader, and the requests that it has passed on. `cut_off` stops it."""
-        leader, seen = self.ports[self.leader()], []
-        self.cut_off = cut_off = threading.Event()
-
-        class Proxy(BaseHTTPRequestHandler):
-            def forward(self):
-                body = self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
-                if cut_off.is_set():
-                    return
-                seen.append((self.command, self.path, body))
-                status, answer = request(leader, self.command, self.path, body, dict(self.headers))
-                if not loses_reply(seen):
-                    self.send_response_only(status)
-                    self.end_headers()
-                    self.wfile.write(json.dumps(answer).encode() if answer else b"")
-
-            do_PUT = do_POST = do_DELETE = forward
-
-        server = ThreadingHTTPServer(("127.0.0.1", free_port()), Proxy)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
-        return f"http://127.0.0.1:{server.server_port}", seen
-
+class LockClientTests(WithClients):
     def test_threads_that_share_a_client_take_turns_with_growing_tokens(self):
         client, steps = self.client(), []
 
@@ -121,6 +76,7 @@ class LockClientTests(WithServers):
         self.assertTrue(all(seen.count(sent) > 1 for sent in needed), seen)
         self.assert_nothing_is_left()
 
+    @patch("lock_client.ANSWER_TIME", 4)  # so that a busy machine has the time to send the acquire
     def test_a_grant_that_the_caller_never_receives_is_released(self):
         url, _ = self.proxy(loses_reply=lambda seen: seen[-1][1].endswith("/acquisitions"))
         with self.assertRaises(LockUnavailable), self.client([url], ttl=300).lock("door", wait=0):
@@ -128,6 +84,7 @@ class LockClientTests(WithServers):
         self.assert_nothing_is_left()
         self.assertEqual(self.take(self.client()), 2, "token 1 was granted")
 
+    @patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
     def test_an_error_in_the_block_and_a_wait_that_ends_leave_nothing(self):
         client = self.client(ttl=300)
         with self.assertRaises(KeyboardInterrupt), client.lock("door", "window"):

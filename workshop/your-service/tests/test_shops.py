@@ -11,7 +11,7 @@ from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
 SCRIPT = EXAMPLES.parent.parent / "loadtest/scripts/own-shop.js"
 
 
-class ShopTests:
+class WithShop:
     def open_shop(self, seats, lock=True, pause=(None, None)):
         self.shop_ports = {1: free_port(), 2: free_port()}
         self.shops = {}
@@ -62,6 +62,21 @@ class ShopTests:
         self.members[leader].kill()
         self.restart(leader)
 
+    def sell_while_killing(self, leader):
+        self.reset(20)
+        # The leader dies after the first ticket, while other buyers wait for the lock. Some seats are surely sold later.
+        early = [self.threads.submit(self.buy_until_known, number) for number in range(15)]
+        next(as_completed(early))
+        self.members[leader].kill()
+        answers = [*self.threads.map(self.buy_until_known, range(15, 30)), *(answer.result() for answer in early)]
+        self.assertEqual(sorted(status for status, _ in answers), [201] * 20 + [409] * 10)
+        self.assertEqual(len({body["id"] for status, body in answers if status == 201}), 20)
+        survivor = 2 if self.members[leader] is self.shops[1] else 1
+        self.assertEqual(self.count(survivor), {"sold": 20, "free": 0})
+        self.assertNotEqual(self.leader(), leader)
+
+
+class ShopTests(WithShop):
     def test_the_script_fails_without_the_lock(self):
         self.open_shop(10, lock=False)
         result = self.run_script()
@@ -134,19 +149,6 @@ class ShopTests:
                 return
             self.restart(leader)
         self.fail("one kind of member was never elected")
-
-    def sell_while_killing(self, leader):
-        self.reset(20)
-        # The leader dies after the first ticket, while other buyers wait for the lock. Some seats are surely sold later.
-        early = [self.threads.submit(self.buy_until_known, number) for number in range(15)]
-        next(as_completed(early))
-        self.members[leader].kill()
-        answers = [*self.threads.map(self.buy_until_known, range(15, 30)), *(answer.result() for answer in early)]
-        self.assertEqual(sorted(status for status, _ in answers), [201] * 20 + [409] * 10)
-        self.assertEqual(len({body["id"] for status, body in answers if status == 201}), 20)
-        survivor = 2 if self.members[leader] is self.shops[1] else 1
-        self.assertEqual(self.count(survivor), {"sold": 20, "free": 0})
-        self.assertNotEqual(self.leader(), leader)
 
     def test_the_shop_continues_after_the_cluster_has_lost_its_data(self):
         self.open_shop(20)
