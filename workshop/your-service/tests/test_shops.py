@@ -8,8 +8,6 @@ from concurrent.futures import as_completed
 
 from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
 
-SCRIPT = EXAMPLES.parent.parent / "loadtest/scripts/own-shop.js"
-
 
 class WithShop:
     def open_shop(self, seats, lock=True, pause=(None, None)):
@@ -39,9 +37,9 @@ class WithShop:
         instances = iter([1 + number % 2, 2 - number % 2] * 10_000)
         return until(lambda: (answer := self.buy(next(instances), f"buyer {number}"))[0] != 503 and answer, "an outcome")
 
-    def run_script(self):
+    def race(self):
         urls = ",".join(f"http://127.0.0.1:{port}/tickets" for port in self.shop_ports.values())
-        command = ["loadtest", "run", SCRIPT, "-e", f"URL={urls}", "-e", "SEATS=10", "-e", "BUYERS=100"]
+        command = ["loadtest", "race", urls, "--seats", "10", "--buyers", "100"]
         return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=3 * PATIENCE)
 
     def pause_holder(self, instance, buyer):
@@ -77,16 +75,18 @@ class WithShop:
 
 
 class ShopTests(WithShop):
-    def test_the_script_fails_without_the_lock(self):
+    def test_loadtest_race_fails_without_the_lock(self):
         self.open_shop(10, lock=False)
-        result = self.run_script()
-        self.assertEqual(result.returncode, 99, result.stdout)
+        result = self.race()
+        self.assertEqual(result.returncode, 1, result.stdout)
+        self.assertIn("Oversold: your shop sold", result.stdout)
         self.assertGreater(self.count()["sold"], 10)
 
-    def test_the_script_passes_with_the_lock(self):
+    def test_loadtest_race_passes_with_the_lock(self):
         self.open_shop(10)
-        result = self.run_script()
+        result = self.race()
         self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertIn("No oversell", result.stdout)
         self.assertEqual(self.count(), {"sold": 10, "free": 0})
 
     def test_without_the_lock_the_same_purchase_gets_two_tickets(self):
