@@ -170,7 +170,10 @@ async fn send_in_group(
     };
     let reply = Reply::receive(send, reading).await;
     let waiting = since_last_byte.unwrap_or(reply.waiting);
-    Reply { connecting: reply.connecting + connecting, waiting, ..reply }
+    // A connection that was opened for this request is not a kept-alive one, so the request must not be repeated.
+    let had_stale_connection = reply.had_stale_connection && connecting.is_none();
+    let connecting = reply.connecting + connecting.unwrap_or_default();
+    Reply { had_stale_connection, connecting, waiting, ..reply }
 }
 
 /// What goose's report needs of a reply.

@@ -170,13 +170,14 @@ fn explain(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> Ended {
     let place = api::places(&stack).next().unwrap_or(&vu.test.sources.main);
     let text = match thrown.get::<Coerced<String>>() {
         Ok(text) if thrown.is_error() => text.0,
+        // Without memory for an error, the engine throws null, too.
+        _ if thrown.is_null() => format!("{place}: uncaught null, or the VU is out of memory"),
         Ok(text) if error.is_exception() => {
             format!("{place}: uncaught {}", api::to_json(&thrown).ok().flatten().unwrap_or(text.0))
         }
         _ => error.to_string(),
     };
-    // Without memory for an error, the engine throws null.
-    let exceeded = if thrown.is_null() || text == "InternalError: out of memory" {
+    let exceeded = if text == "InternalError: out of memory" {
         Some(format!("out of memory: a VU has at most {} MiB", limits::VU_HEAP_BYTES / limits::MIB))
     } else if text == "RangeError: Maximum call stack size exceeded" {
         Some(format!("endless recursion? A VU has {} MiB of stack", limits::JS_STACK_BYTES / limits::MIB))

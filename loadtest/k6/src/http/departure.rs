@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
+use reqwest::header::CONNECTION;
 use reqwest::{Client, Request, Url, Version};
 use tokio::sync::{oneshot, watch};
 use tracing::Dispatch;
@@ -26,8 +27,14 @@ use crate::limits;
 /// The time that a server gets to accept the connections, and again to read the headers. The client cannot see either.
 const SERVER_TIME: Duration = Duration::from_millis(20);
 
+/// The time between two new connections of a group, and the most for all. A burst overflows a short accept queue, such as the
+/// 5 places of Python's `http.server`. Linux then resets some connections, and their requests must not be repeated.
+const CONNECT_GAP: Duration = Duration::from_millis(5);
+const CONNECT_GAPS_MAX: Duration = Duration::from_millis(500);
+
 /// The part of one request in a group.
 pub(crate) struct Departure {
+    connect_after: Duration,
     /// A step ends when all of its receivers are dropped, also those of cancelled requests.
     connecting: watch::Receiver<()>,
     beginning: watch::Receiver<()>,
@@ -62,18 +69,29 @@ impl Departure {
         let (last_steps, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
         let record = GroupRecord::new(evidence, is_complete);
         let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), record });
-        let departure = |last_step| Self {
+        let gap = CONNECT_GAP.min(CONNECT_GAPS_MAX / size.max(1) as u32);
+        let departure = |(last_step, turn): (_, u32)| Self {
+            connect_after: gap * turn,
             connecting: group.all_connected.subscribe(),
             beginning: group.all_begun.subscribe(),
             last_step,
             group: Arc::clone(&group),
         };
-        receivers.into_iter().map(departure).collect()
+        receivers.into_iter().zip(0..).map(departure).collect()
     }
 
-    /// Opens the connection of a request, and waits until the client may send it. Returns the time to connect.
-    pub(crate) async fn prepare(self, client: &Client, request: &mut Request) -> (Duration, OpenRequest) {
-        let Self { connecting, beginning, last_step, group } = self;
+    /// Opens the connection of a request, and waits until the client may send it. Returns the time to connect, if the
+    /// connection is new.
+    pub(crate) async fn prepare(
+        self,
+        client: &Client,
+        request: &mut Request,
+    ) -> (Option<Duration>, OpenRequest) {
+        let Self { connect_after, connecting, beginning, last_step, group } = self;
+        // Other requests may have a connection already, and a wait would slow each of their iterations.
+        if request.headers().get(CONNECTION).is_some_and(|value| value == "close") {
+            tokio::time::sleep(connect_after).await;
+        }
         let began = Instant::now();
         let limit =
             request.timeout().map_or(limits::MEETING_CONNECT, |&own| own.min(limits::MEETING_CONNECT));
@@ -97,7 +115,7 @@ impl Departure {
         };
         let body = HeldBody { rest, beginning, last_step, record: Arc::clone(&record) };
         *request.body_mut() = Some(reqwest::Body::wrap(body));
-        (connected.map_or(Duration::ZERO, |time| time - began), OpenRequest(record))
+        (connected.map(|time| time - began), OpenRequest(record))
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn data(test: &Test) -> Vec<Value> {
 
 /// Returns the section of the summary, which is empty without a meeting point.
 pub(super) fn text(data: &Value) -> String {
-    let lines = points(data).map(|point| format!("\n    {}\n    {}\n", title(point), evidence(point)));
+    let lines = points(data).map(|point| format!("\n    {}\n    {}\n", title(point), evidence(data, point)));
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("\n  █ MEETING POINTS\n{lines}") }
 }
@@ -39,7 +39,7 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
                 point["incomplete_groups"], point["groups"]
             ));
         }
-        if !has_overlap(point) {
+        if proves_nothing(data, point) {
             warnings.push(format!("meeting point {title}: no requests overlapped, so {PROVES_NOTHING}"));
         }
     }
@@ -48,7 +48,13 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
 
 const PROVES_NOTHING: &str = "this run proves nothing about a race";
 
-fn evidence(point: &Value) -> String {
+/// If an earlier step takes the seat, only its winner reaches the next meeting point. And `setup` takes the same steps alone.
+fn proves_nothing(data: &Value, point: &Value) -> bool {
+    let scenario = &point["scenario"];
+    !points(data).any(|other| has_overlap(other) && (scenario.is_null() || other["scenario"] == *scenario))
+}
+
+fn evidence(data: &Value, point: &Value) -> String {
     let [groups, requests, sent, open] =
         ["groups", "requests", "sent", "open_at_once"].map(|of| count(point, of));
     let number = if sent == requests { sent.to_string() } else { format!("{sent} of {requests}") };
@@ -65,8 +71,10 @@ fn evidence(point: &Value) -> String {
     };
     if has_overlap(point) {
         format!("✓ {number} {noun} left{time}; {open} were open at once{share}")
-    } else {
+    } else if proves_nothing(data, point) {
         format!("! {number} {noun} left{time}; none overlapped, so {PROVES_NOTHING}")
+    } else {
+        format!("  {number} {noun} left{time}")
     }
 }
 

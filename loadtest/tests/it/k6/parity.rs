@@ -191,6 +191,12 @@ async fn a_test_ends_early_with_the_same_status() {
         ("export default () => { try { exec.test.abort('no'); } catch { console.log('>> caught'); } };", 108),
         ("export default () => exec.test.fail('no');", 110),
         ("export default () => { Promise.reject(1); setTimeout(() => console.log('>> late'), 500); };", 0),
+        (
+            "const values = [null, undefined, 'text', { a: 1 }, Symbol('s'), 1n];
+             export const options = { iterations: values.length };
+             export default () => { console.log('>>', __ITER); throw values[__ITER]; };",
+            0,
+        ),
         ("export function handleSummary() { throw 1; }", 0),
         (
             "const rule = { threshold: 'count<1', abortOnFail: true };

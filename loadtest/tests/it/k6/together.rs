@@ -191,6 +191,18 @@ async fn a_run_without_overlap_says_that_it_proves_nothing() {
 }
 
 #[tokio::test]
+async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
+    let earlier = "export const setup = () => void send('alone', 'cart');
+        export default () => { send('meet', 'cart'); if (__VU === 1) send('pay', 'pay'); };";
+    let in_setup = "export const setup = () => void http.batch(Array(2).fill(request('meet', 'cart')));
+        export default () => { if (__VU === 1) send('pay', 'pay'); };";
+    for_each_at_once([(earlier, false), (in_setup, true)], async |(code, warns)| {
+        assert_eq!(run("vus: 2", code, 2).await.text.contains("proves nothing"), warns);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn requests_that_still_wait_when_their_scenario_ends_are_in_the_evidence() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
     let run = run("vus: 4, maxDuration: '2s', gracefulStop: '0s'", code, 1).await;

@@ -9,6 +9,8 @@ function afterAnother(path, method, params) {
 }
 
 export default function () {
+  const tagged = { headers: { 'Idempotency-Key': 'k' }, tags: { together: 'first' } };
+  http.post(`${BASE}/always-close`, 'one ticket', tagged);
   show({ 'a new connection': () => [http.get(`${BASE}/always-close`).status, http.get(`${BASE}/hang-ups`).body] });
   for (const path of ['/close', '/reset', '/always-close', '/close-in-body']) {
     for (const method of ['GET', 'HEAD', 'OPTIONS', 'POST', 'PUT', 'DELETE']) {
