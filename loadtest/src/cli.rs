@@ -1,5 +1,7 @@
 //! The flags of `loadtest`.
 
+mod race;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use service_kit::PresenterArgs;
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
+pub use self::race::RaceArgs;
 use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};
 
@@ -35,6 +38,9 @@ pub enum Command {
     /// Run five experiments with goose, without and with the locks; or a k6 script with each strategy
     #[command(after_help = COMPARE_HELP)]
     Compare(CompareArgs),
+    /// Find out whether your own shop oversells, or counts a repeated purchase twice
+    #[command(after_help = race::HELP)]
+    Race(RaceArgs),
     /// Run a k6 script on goose, against any HTTP server
     #[command(after_help = RUN_HELP)]
     Run(RunArgs),

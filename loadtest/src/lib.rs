@@ -6,6 +6,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`compare`] | rounds of the experiments, in which all buyers send at the same moment |
+//! | [`race`] | looks for a race in the user's own shop, with the script `own-shop.js` |
 //! | [`run`] | a k6 script; the crate `goose-k6` runs it, and [`compare`] can audit it |
 //! | [`sale`] | a steady arrival of buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
@@ -26,6 +27,7 @@ pub mod experiment;
 mod parse;
 mod plans;
 mod quiet;
+pub mod race;
 pub mod report;
 pub mod run;
 pub mod sale;

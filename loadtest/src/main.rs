@@ -32,6 +32,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),
+        Command::Race(args) => until_signal(loadtest::race::run(&args)),
         Command::Compare(args) => {
             // goose forgets Ctrl-C whenever it starts an attack, and each round is one.
             goose_k6::keep_ctrl_c_from_goose();

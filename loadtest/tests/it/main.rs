@@ -11,6 +11,7 @@ mod figures;
 mod k6;
 mod outputs;
 mod profiles;
+mod race;
 mod surroundings;
 
 use std::path::Path;

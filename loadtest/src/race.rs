@@ -1,0 +1,101 @@
+//! `loadtest race`: looks for a race in the user's own shop.
+//!
+//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` give the same one. This module
+//! runs it with `loadtest run` in another process. That process has its own environment, because variables such as `BODY` or
+//! `K6_VUS`, and the configuration file of k6, would change the test.
+
+mod variables;
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::Stdio;
+use std::{env, fs};
+
+use anyhow::{Context as _, bail, ensure};
+use goose_k6::Exit;
+use kit_output::{errln, out, outln};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{ChildStderr, Command};
+
+use crate::cli::RaceArgs;
+
+const SCRIPT: &str = include_str!("../scripts/own-shop.js");
+
+/// Names the file to which the script writes `pass`, `fail` or `unknown`.
+const VERDICT_FILE: &str = "VERDICT_FILE";
+
+/// Runs the script, or writes it for `--init`. Returns the exit status.
+pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
+    if let Some(path) = &args.init {
+        return init(path).map(|()| 0);
+    }
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let (built_in, verdict) = (folder.path().join("own-shop.js"), folder.path().join("verdict"));
+    match &args.script {
+        Some(path) => check_script(path)?,
+        None => fs::write(&built_in, SCRIPT).context("cannot write to the temporary folder")?,
+    }
+    let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
+    let mut child = command.env(VERDICT_FILE, &verdict).spawn().context("cannot start `loadtest run`")?;
+    let log = child.stderr.take().context("`loadtest run` has no log")?;
+    let (failure, ended) = tokio::try_join!(pass_on(log), child.wait_with_output())?;
+
+    let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
+    let status = match fs::read_to_string(verdict).as_deref() {
+        Ok("pass") if ended.status.success() => 0,
+        Ok("fail") => 1,
+        Ok("unknown") if is_complete => 2,
+        _ if failure.is_empty() => bail!("the script has ended without a verdict ({})", ended.status),
+        _ if args.script.is_some() => bail!("{}", failure.join("\n")),
+        // The lines of the built-in script mean nothing to the user.
+        _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
+    };
+    out!("{}", String::from_utf8_lossy(&ended.stdout));
+    Ok(status)
+}
+
+fn init(path: &Path) -> anyhow::Result<()> {
+    ensure!(
+        path.extension().is_some_and(|end| end == "js"),
+        "--init takes the name of a new file, such as my-shop.js"
+    );
+    let name = path.display();
+    let written = fs::File::create_new(path).and_then(|mut file| file.write_all(SCRIPT.as_bytes()));
+    written.with_context(|| format!("cannot create {name}"))?;
+    outln!("Wrote {name}. Add the steps of your shop at its top. Then run it with your URL and your flags:");
+    outln!("  loadtest race http://127.0.0.1:3000/buy --seats 10 --script {path:?}");
+    Ok(())
+}
+
+/// Refuses another k6 script before it buys anything.
+fn check_script(path: &Path) -> anyhow::Result<()> {
+    let name = path.display();
+    ensure!(path.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read {name}"))?;
+    ensure!(text.contains(VERDICT_FILE), "--script: {name} is not from --init; run it with `loadtest run`");
+    Ok(())
+}
+
+fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
+    let certificates = env::vars_os().filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR");
+    let mut command = Command::new(env::current_exe()?);
+    command.env_clear().envs(certificates).envs(variables::of(args)?);
+    // The logins of all buyers can take long, because hashing a password is slow.
+    command.args(["run", "--quiet", "--together-limit=2m"]);
+    command.args(args.insecure.then_some("--insecure-skip-tls-verify")).arg("--").arg(script);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    Ok(command)
+}
+
+/// Prints the log, without the warnings that the verdict sums up. Returns the lines that say why `loadtest run` has failed.
+async fn pass_on(log: ChildStderr) -> std::io::Result<Vec<String>> {
+    let (mut lines, mut failure) = (BufReader::new(log).lines(), Vec::new());
+    while let Some(line) = lines.next_line().await? {
+        if line.starts_with("loadtest: ") || !failure.is_empty() {
+            failure.push(line.trim_start_matches("loadtest: ").to_owned());
+        } else if !line.contains("] Request Failed: ") && !line.contains("] meeting point ") {
+            errln!("{line}");
+        }
+    }
+    Ok(failure)
+}

@@ -1,0 +1,102 @@
+//! The flags of curl, bad input, and a script with the steps of a shop.
+
+use super::shop::{CORRECT, Keys, Shop, Stock, Traits, Trouble};
+use crate::{command, for_each_at_once, loadtest, run};
+
+const ONE_SEAT: Traits = Traits { seats: 1, ..CORRECT };
+
+#[tokio::test]
+async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
+    let cases = [
+        ("-d a=1 --data @body.txt", "a=1&user=1", "application/x-www-form-urlencoded"),
+        (r#"-d {"user":{buyer}}"#, r#"{"user":1}"#, "application/json"),
+        ("--data-raw @a -H content-type:a/b", "@a", "a/b"),
+    ];
+    for_each_at_once(cases, async |(flags, body, content_type)| {
+        let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+        std::fs::write(folder.path().join("body.txt"), "\u{feff}user={buyer}\r\n").unwrap();
+        let url = shop.url.trim_start_matches("http://");
+        let words = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
+        let mut command = command(&words, folder.path());
+        // The refusal of the shop contains this token.
+        command.args(["-H", "Authorization: Bearer SOLD_OUT"]);
+        let (status, text) = run(command.envs([("K6_ITERATIONS", "1"), ("SOLD_TEXT", "other")])).await;
+        assert!(status == Some(0) && text.contains("***") && !text.contains("SOLD_OUT"), "{text}");
+        let requests = shop.requests.lock().unwrap();
+        let first = requests.iter().find(|request| request.buyer == 1).unwrap();
+        assert_eq!([first.method.as_str(), &first.body], ["PUT", body]);
+        let sent = ["authorization", "cookie", "content-type"].map(|name| &first.headers[name]);
+        assert_eq!(sent, ["Bearer SOLD_OUT", "a=1; b=1", content_type]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_wrong_flag_is_named_and_nothing_is_bought() {
+    let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+    std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
+    let cases = [
+        "--buyers 2",
+        "--twice 2",
+        "-H secret",
+        "-b secret",
+        "-d @missing",
+        "-d {} -d {}",
+        "-X /",
+        "-e SEATS=1",
+        "--script other.js",
+        "--script missing.js",
+        "--init /",
+    ];
+    for_each_at_once(cases, async |flags| {
+        let (status, text) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
+        assert_eq!((status, text.lines().count()), (Some(3), 1), "{text}");
+        assert!(text.contains(flags.split(' ').next().unwrap()) && !text.contains("secret"), "{text}");
+    })
+    .await;
+    assert!(shop.requests.lock().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn buyers_who_each_want_another_seat_prove_nothing() {
+    let shop = Shop::start(ONE_SEAT).await;
+    let words = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
+    let (status, text) = loadtest(&words, "/".as_ref()).await;
+    assert!(status == Some(2) && text.contains("Write {seat}"), "{text}");
+}
+
+#[tokio::test]
+async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
+    let login = "prepare(buyer) { buyer.post(`/login/${buyer.number}`); },";
+    let count = "countTickets: () => http.get(`${newBuyer(1, 1).origin}/count`).body,";
+    let cart = "prepare(buyer, purchase) {
+        const cart = buyer.post(purchase.url, 'one', { headers: purchase.headers, tags: { together: 'cart' } });
+        if (cart.status !== 201) return cart;
+        purchase.url = '/login/0';
+      },";
+    let hidden = Traits { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
+    let cases = [
+        (CORRECT, login, 0, "No oversell"),
+        (CORRECT, count, 0, "counts once"),
+        (Traits { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
+        (hidden, count, 1, "sold 4 tickets for 1 seat"),
+        (ONE_SEAT, cart, 0, "No oversell"),
+        (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "has failed: no login"),
+        (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
+    ];
+    for_each_at_once(cases, async |(traits, steps, status, words)| {
+        let (shop, folder) = (Shop::start(traits).await, tempfile::tempdir().unwrap());
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+        let path = folder.path().join("own-shop.js");
+        let script = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(&path, script.replace("const shop = {", &format!("const shop = {{ {steps}"))).unwrap();
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(3));
+        let flags = format!("--seats {} --buyers {} --script own-shop.js", traits.seats, traits.buyers());
+        let (exit, text) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
+        assert!(exit == Some(status) && text.contains(words), "{steps}\n{text}");
+        for request in shop.requests.lock().unwrap().iter().filter(|_| steps == login) {
+            assert_eq!(request.headers["cookie"], format!("user{}=1", request.buyer));
+        }
+    })
+    .await;
+}

@@ -1,0 +1,5 @@
+//! `loadtest race`: its verdicts for generated shops, and its flags.
+
+mod flags;
+pub(crate) mod shop;
+mod verdicts;

@@ -1,0 +1,290 @@
+//! A shop that is made from traits. It causes its races itself, and its records are the truth.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::routing::{any, get};
+use serde_json::json;
+use tokio::sync::Barrier;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Stock {
+    Correct,
+    /// All buyers of the rush read the stock before one of them writes.
+    Race,
+    /// The same for two buyers. With named seats, only one seat is then sold twice.
+    SmallRace,
+    /// The number of purchases with a ticket can be right, if one of them has two.
+    OneTooMany,
+    OneTooFew,
+    Empty,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Keys {
+    Replays,
+    ReplaysWith200,
+    ChecksStockFirst,
+    RefusesRepeats,
+    Race,
+    Ignores,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Ids {
+    Plain,
+    BesideProduct,
+    Huge,
+    List,
+    UnusualName,
+    Location,
+    Text,
+    Page,
+    OnlyTheBuyer,
+    Nothing,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Refusal {
+    Status(u16),
+    Page,
+    Redirect,
+    OkInOtherWords,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Trouble {
+    None,
+    /// It refuses each purchase that meets another one.
+    Optimistic,
+    /// It turns the first request of each purchase away with 429.
+    LimitsRate,
+    /// The first answer to each purchase is a 503.
+    LosesAnswers,
+    /// In the rush, it sells and then closes the connection.
+    Crashes,
+    /// It answers 500 for exactly the tickets that are too many.
+    HidesOversell,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Traits {
+    pub(crate) seats: usize,
+    pub(crate) has_named_seats: bool,
+    pub(crate) stock: Stock,
+    pub(crate) keys: Keys,
+    pub(crate) ids: Ids,
+    /// A member that has a new value in each JSON answer.
+    pub(crate) noise: Option<&'static str>,
+    pub(crate) refusal: Refusal,
+    pub(crate) trouble: Trouble,
+}
+
+pub(crate) const CORRECT: Traits = Traits {
+    seats: 5,
+    has_named_seats: false,
+    stock: Stock::Correct,
+    keys: Keys::Replays,
+    ids: Ids::Plain,
+    noise: None,
+    refusal: Refusal::Status(409),
+    trouble: Trouble::None,
+};
+
+impl Traits {
+    pub(crate) fn buyers(self) -> usize {
+        self.seats + 3
+    }
+
+    /// The default of `--twice`.
+    fn twice(self) -> usize {
+        if self.seats < 3 { self.seats - 1 } else { (self.seats - 1) / 2 }
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Request {
+    pub(crate) buyer: usize,
+    seat: usize,
+    pub(crate) key: String,
+    pub(crate) method: Method,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: String,
+}
+
+pub(crate) struct Shop {
+    pub(crate) url: String,
+    pub(crate) requests: Mutex<Vec<Request>>,
+    traits: Traits,
+    tickets: Mutex<Vec<Request>>,
+    pair: Barrier,
+    rush: Barrier,
+}
+
+enum Outcome {
+    Sold(usize),
+    Repeated(usize),
+    Refused,
+}
+
+impl Shop {
+    pub(crate) async fn start(traits: Traits) -> Arc<Self> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let seat = if traits.has_named_seats { "{seat}" } else { "0" };
+        let url = format!("http://{}/buy/{{buyer}}/{seat}", listener.local_addr().unwrap());
+        let (pair, rush) = (Barrier::new(2), Barrier::new(traits.buyers()));
+        let (requests, tickets) = Default::default();
+        let shop = Arc::new(Self { url, requests, traits, tickets, pair, rush });
+        let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
+        let routes = axum::Router::new()
+            .route("/buy/{buyer}/{seat}", any(answer))
+            .route("/login/{user}", any(login))
+            .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.sold()).to_string()))
+            .route("/orders/{id}", get(async || page("Thank you")))
+            .route("/basket", get(async || page("Sorry, we are sold out")));
+        tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
+        shop
+    }
+
+    pub(crate) fn sold(&self) -> usize {
+        self.tickets.lock().unwrap().len()
+    }
+
+    pub(crate) fn is_oversold(&self) -> bool {
+        let seats: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.seat).collect();
+        self.sold() > if self.traits.has_named_seats { seats.len() } else { self.traits.seats }
+    }
+
+    pub(crate) fn has_second_ticket(&self) -> bool {
+        let keys: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.key.clone()).collect();
+        self.sold() > keys.len()
+    }
+
+    fn has_seat(&self, seat: usize) -> bool {
+        let Traits { seats, stock, has_named_seats, .. } = self.traits;
+        let capacity = if has_named_seats { 1 } else { seats };
+        let taken = self.tickets.lock().unwrap().iter().filter(|ticket| ticket.seat == seat).count();
+        match stock {
+            Stock::Empty => false,
+            Stock::OneTooMany => taken <= capacity,
+            Stock::OneTooFew => taken < capacity && self.sold() + 1 < seats,
+            _ => taken < capacity,
+        }
+    }
+
+    fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
+        attempt == 1 && (1..=self.traits.buyers()).contains(&buyer.saturating_sub(self.traits.twice()))
+    }
+
+    async fn buy(&self, request: &Request, attempt: usize) -> Outcome {
+        let (Traits { stock, keys, trouble, .. }, twice) = (self.traits, self.traits.twice());
+        let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
+        let (found_before, had_seat) = (find(), self.has_seat(request.seat));
+        let is_in_rush = self.is_in_rush(request.buyer, attempt);
+        let is_in_pair = attempt <= 2 && request.buyer <= twice && (request.buyer < twice || twice == 1);
+        if is_in_rush {
+            self.rush.wait().await;
+        } else if is_in_pair && trouble != Trouble::LimitsRate {
+            self.pair.wait().await;
+        }
+        if trouble == Trouble::Optimistic && (is_in_rush || (is_in_pair && attempt == 2)) {
+            return Outcome::Refused;
+        }
+        // The test has one thread, so the rest is atomic.
+        let is_stale =
+            stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && request.buyer <= twice + 2);
+        let has_seat = if is_stale { had_seat } else { self.has_seat(request.seat) };
+        let found = match keys {
+            Keys::Ignores => None,
+            Keys::Race => found_before,
+            Keys::ChecksStockFirst => find().filter(|_| has_seat),
+            _ => find(),
+        };
+        match found {
+            Some(at) => Outcome::Repeated(at + 1),
+            None if has_seat => {
+                self.tickets.lock().unwrap().push(request.clone());
+                Outcome::Sold(self.sold())
+            }
+            None => Outcome::Refused,
+        }
+    }
+
+    fn sale(&self, status: u16, id: usize, request: &Request) -> Response {
+        let body = match self.traits.ids {
+            Ids::Plain => json!({ "id": id, "sold_out": false }),
+            Ids::BesideProduct => json!({ "product": { "id": "p1" }, "order": { "id": id } }),
+            Ids::Huge => json!({ "ticketId": (1_u64 << 60) + id as u64 }),
+            Ids::List => json!({ "tickets": [{ "code": format!("T-{id}"), "price": 49 }] }),
+            Ids::UnusualName => json!({ "localizador": format!("ZX{}", 7919 * id), "event_id": 12 }),
+            Ids::OnlyTheBuyer => json!({ "user_id": request.buyer, "key": request.key }),
+            Ids::Location => {
+                return (code(status), [("location", format!("/t/{}", 50 + id))]).into_response();
+            }
+            Ids::Text => return format!("You have ticket #{id}.").into_response(),
+            Ids::Page => return Redirect::to(&format!("/orders/{id}")).into_response(),
+            Ids::Nothing => return StatusCode::NO_CONTENT.into_response(),
+        };
+        self.json(status, body)
+    }
+
+    fn refusal(&self) -> Response {
+        match self.traits.refusal {
+            Refusal::Status(status) => self.json(status, json!({ "message": "SOLD_OUT" })),
+            Refusal::Page => (StatusCode::FORBIDDEN, page("No \x1b[2Jentry")).into_response(),
+            Refusal::Redirect => Redirect::to("/basket").into_response(),
+            Refusal::OkInOtherWords => self.json(200, json!({ "result": "full" })),
+        }
+    }
+
+    fn json(&self, status: u16, mut body: serde_json::Value) -> Response {
+        if let Some(name) = self.traits.noise {
+            body[name] = format!("0{:x}", rand::random::<u64>()).into();
+        }
+        (code(status), body.to_string()).into_response()
+    }
+}
+
+async fn answer(
+    State(shop): State<Arc<Shop>>,
+    Path((buyer, seat)): Path<(usize, usize)>,
+    method: Method,
+    headers: HeaderMap,
+    body: String,
+) -> Response {
+    let key = headers["idempotency-key"].to_str().unwrap().to_owned();
+    let request = Request { buyer, seat, key, method, headers, body };
+    shop.requests.lock().unwrap().push(request.clone());
+    let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
+    let Traits { trouble, keys, .. } = shop.traits;
+    if trouble == Trouble::LimitsRate && attempt == 1 {
+        return code(429).into_response();
+    }
+    match shop.buy(&request, attempt).await {
+        _ if trouble == Trouble::LosesAnswers && attempt == 1 => code(503).into_response(),
+        // This ends the task of the connection, and prints nothing.
+        Outcome::Sold(_) if trouble == Trouble::Crashes && shop.is_in_rush(buyer, attempt) => {
+            std::panic::resume_unwind(Box::new(()))
+        }
+        Outcome::Sold(_) if trouble == Trouble::HidesOversell && shop.is_oversold() => {
+            code(500).into_response()
+        }
+        Outcome::Repeated(_) if keys == Keys::RefusesRepeats => {
+            shop.json(409, json!({ "error": "duplicate" }))
+        }
+        Outcome::Repeated(id) if keys == Keys::ReplaysWith200 => shop.sale(200, id, &request),
+        Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale(201, id, &request),
+        Outcome::Refused => shop.refusal(),
+    }
+}
+
+fn page(title: &str) -> Html<String> {
+    Html(format!("<!DOCTYPE html><title>\n{title}</title><input name=csrf value={}>", rand::random::<u64>()))
+}
+
+fn code(status: u16) -> StatusCode {
+    StatusCode::from_u16(status).unwrap()
+}

@@ -1,0 +1,136 @@
+//! Each sentence of a verdict is compared with the records of the shop.
+
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+
+use super::shop::{CORRECT, Ids, Keys, Refusal, Shop, Stock, Traits, Trouble};
+use crate::{for_each_at_once, loadtest};
+
+fn generate(seed: u64) -> Traits {
+    use Ids::*;
+    let random = &mut SmallRng::seed_from_u64(seed);
+    let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace];
+    let keys = [
+        Keys::Replays,
+        Keys::ReplaysWith200,
+        Keys::ChecksStockFirst,
+        Keys::RefusesRepeats,
+        Keys::Race,
+        Keys::Ignores,
+    ];
+    let ids = [Plain, BesideProduct, Huge, List, UnusualName, Location, Text, Page, OnlyTheBuyer, Nothing];
+    let mut refusals = [200, 400, 403, 409, 410, 422, 429, 500].map(Refusal::Status).to_vec();
+    refusals.extend([Refusal::Page, Refusal::Redirect, Refusal::OkInOtherWords]);
+    let troubles = [
+        Trouble::Optimistic,
+        Trouble::LimitsRate,
+        Trouble::LosesAnswers,
+        Trouble::Crashes,
+        Trouble::HidesOversell,
+    ];
+    Traits {
+        seats: *[1, 2, 3, 5, 7].choose(random).unwrap(),
+        has_named_seats: random.random_bool(0.25),
+        stock: *stocks.choose(random).unwrap(),
+        keys: *keys.choose(random).unwrap(),
+        ids: *ids.choose(random).unwrap(),
+        noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(random).unwrap(),
+        refusal: *refusals.choose(random).unwrap(),
+        trouble: if random.random_bool(0.4) { *troubles.choose(random).unwrap() } else { Trouble::None },
+    }
+}
+
+/// Returns the exit status and the output, after it has checked that both are true.
+async fn race(traits: Traits, flags: &str) -> (i32, String) {
+    let shop = Shop::start(traits).await;
+    let words = format!("race {} --seats {} --buyers {} {flags}", shop.url, traits.seats, traits.buyers());
+    let (status, text) = loadtest(words.trim(), "/".as_ref()).await;
+    let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.has_second_ticket());
+    let claims = [
+        (text.contains("\nOversold: "), is_oversold),
+        (text.contains("\nNo oversell: "), !is_oversold),
+        (text.contains("purchase gets a second ticket"), has_second_ticket),
+        (text.contains("purchase counts once"), !has_second_ticket),
+        (
+            text.contains("shop sold") && !text.contains("at least"),
+            text.contains(&format!("shop sold {} ", shop.sold())),
+        ),
+        (status == Some(0), !is_oversold && !has_second_ticket),
+        (status == Some(1), is_oversold || has_second_ticket),
+    ];
+    let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
+    assert!(is_true && matches!(status, Some(0..=2)), "{traits:?} sold {}: {claims:?}\n{text}", shop.sold());
+    assert!(text.lines().count() < 15, "{text}");
+    (status.unwrap(), text)
+}
+
+/// `RACE_SEEDS=100..500` tries other shops.
+#[tokio::test]
+async fn a_generated_shop_gets_a_true_verdict() {
+    let usual = if thorough::enabled!() { "0..80" } else { "0..12" };
+    let seeds = std::env::var("RACE_SEEDS").unwrap_or(usual.to_owned());
+    let (first, end) = seeds.split_once("..").unwrap();
+    for_each_at_once(first.parse().unwrap()..end.parse().unwrap(), async |seed: u64| {
+        let mut traits = generate(seed);
+        // A limit that docs/race.md states: without ids, second tickets can hide an oversell of the same size.
+        let hides_tickets =
+            matches!(traits.ids, Ids::OnlyTheBuyer | Ids::Nothing) || traits.trouble == Trouble::LosesAnswers;
+        if hides_tickets && (traits.keys, traits.stock) == (Keys::Race, Stock::SmallRace) {
+            traits.stock = Stock::Race;
+        }
+        let flags = if traits.refusal == Refusal::OkInOtherWords { "--refused-text full" } else { "" };
+        let (status, text) = race(traits, flags).await;
+        let answers_all = matches!(traits.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
+        let names_no_ticket = match traits.ids {
+            Ids::OnlyTheBuyer | Ids::Nothing => true,
+            // To recognise these ids takes two buyers who repeat their purchase.
+            Ids::UnusualName | Ids::Location => traits.seats < 5,
+            _ => false,
+        };
+        // These two give the same answers: one has keys, and in the other the second tickets hide an oversell.
+        let is_ambiguous = match traits.keys {
+            Keys::ChecksStockFirst => names_no_ticket,
+            Keys::Ignores | Keys::Race => traits.stock == Stock::SmallRace,
+            _ => false,
+        };
+        assert!(status != 2 || !answers_all || is_ambiguous, "seed {seed}: {traits:?}\n{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_typical_shop_gets_its_sentence() {
+    let without_keys = Traits { keys: Keys::Ignores, ..CORRECT };
+    let racy = Traits { stock: Stock::Race, seats: 1, ..without_keys };
+    let second =
+        "No oversell: your shop sold 5 tickets for 5 seats.\nA repeated purchase gets a second ticket";
+    let cases = [
+        (racy, 1, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
+        (Traits { ids: Ids::Nothing, ..without_keys }, 1, second),
+        (Traits { ids: Ids::BesideProduct, ..without_keys }, 1, second),
+        (Traits { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
+        (Traits { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
+        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 3 was sold 4 times"),
+        (Traits { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 0, "counts once"),
+        (Traits { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
+        (Traits { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
+        (Traits { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
+        (Traits { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
+        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 0, "not tested"),
+        (Traits { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases got no clear answer"),
+        (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases got no clear answer"),
+        (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 2, "--refused-text"),
+        (Traits { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
+        (
+            Traits { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
+            2,
+            "/0 \"No [2Jentry\"\n\nNothing was sold.",
+        ),
+    ];
+    for_each_at_once(cases, async |(traits, status, words)| {
+        let (exit, text) = race(traits, "").await;
+        assert!(exit == status && text.contains(words), "{traits:?}\n{text}");
+    })
+    .await;
+}
