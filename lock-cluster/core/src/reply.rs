@@ -75,7 +75,10 @@ pub enum Refusal {
     #[error("this acquire id was acknowledged, and its answer is forgotten")]
     Acknowledged,
     /// See [`ACQUISITIONS_PER_SESSION_MAX`](crate::limits::ACQUISITIONS_PER_SESSION_MAX).
-    #[error("the session has too many unacknowledged requests: acknowledge some with a keep-alive")]
+    #[error(
+        "the session has too many unacknowledged requests: send a keep-alive with {{\"acknowledged\": N}}, where all \
+         acquire ids up to N are finished, and then repeat this request"
+    )]
     TooManyUnacknowledged,
     /// See [`ACQUISITIONS_MAX`](crate::limits::ACQUISITIONS_MAX).
     #[error("the cluster has too many requests for locks")]

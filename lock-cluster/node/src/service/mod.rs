@@ -320,7 +320,9 @@ pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
             EndReason::Held => Err(Reason::LockHeld.into()),
             EndReason::TimedOut => Err(Reason::LockWaitTimeout.into()),
             EndReason::Released => over("this acquisition was released and will not hold again"),
-            EndReason::Abandoned => over("this acquisition was given up, because its client disconnected"),
+            EndReason::Abandoned => {
+                over("this acquisition was given up, because its client disconnected; use a new acquire_id")
+            }
             EndReason::Broken => over("an administrator broke this acquisition"),
             EndReason::SessionClosed | EndReason::SessionExpired => Err(Refusal::SessionExpired.into()),
         },

@@ -96,7 +96,10 @@ async fn a_client_that_hangs_up_while_waiting_leaves_nothing() {
     holder.release(1).await.expect(204);
     cluster.nothing_is_left().await;
     let again = other.acquire(1, &["gate"], 0).await.expect_problem(409, "already-released");
-    assert_eq!(again["detail"], "this acquisition was given up, because its client disconnected");
+    assert_eq!(
+        again["detail"],
+        "this acquisition was given up, because its client disconnected; use a new acquire_id"
+    );
     assert_eq!(again["reason"], "abandoned");
 }
 

@@ -79,7 +79,8 @@ async fn a_session_has_a_bounded_number_of_unacknowledged_attempts() {
     let session = cluster.session().await;
     cluster.use_up(&session, 1..1024).await;
     session.release(1024).await.expect_problem(404, "not-held");
-    session.acquire(1025, &["gate"], 0).await.expect_problem(429, "too-many-unacknowledged");
+    let full = session.acquire(1025, &["gate"], 0).await.expect_problem(429, "too-many-unacknowledged");
+    assert!(full["detail"].as_str().unwrap().contains(r#"keep-alive with {"acknowledged": N}"#), "{full}");
     session.keep_alive(Some(1024)).await.expect(200);
     session.granted(1025, &["gate"], 0).await;
 }
