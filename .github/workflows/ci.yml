@@ -29,7 +29,7 @@ jobs:
           - stages: test
           - stages: page examples compare
           - stages: compose image
-          - stages: openapi your-service clone
+          - stages: openapi your-service oscar clone
           - stages: semver
           - stages: go
             container: rust:1-bookworm # this stage unpacks packages of Debian
