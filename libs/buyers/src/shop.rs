@@ -46,7 +46,7 @@ pub enum ShopError {
     /// The server does not answer as this shop does.
     #[error(
         "{base} is not the front door of Last Ticket: it has answered POST /v1/events with {status}. \
-         To test your own shop, use `loadtest run loadtest/scripts/own-shop.js`: see docs/your-service.md"
+         To test your own shop, use `loadtest race`: see docs/your-service.md"
     )]
     AnotherServer { base: String, status: u16 },
 }
