@@ -4,10 +4,11 @@
 //   loadtest race http://127.0.0.1:3000/buy --seats 10 --script own-shop.js
 //   k6 run own-shop.js -e URL=http://127.0.0.1:3000/buy -e SEATS=10
 //
-// docs/your-service.md explains the flags, the variables and the results.
+// docs/race.md explains the flags, the variables and the results.
 import http from 'k6/http';
 import exec from 'k6/execution';
 import { check, sleep } from 'k6';
+import { sha256 } from 'k6/crypto';
 import { Counter, Rate } from 'k6/metrics';
 
 /** @type {Shop} The steps of your shop. Each is optional: remove the slashes of those that you need. */
@@ -66,6 +67,7 @@ const RETRIES = 10;
 if (!URLS.length || !URLS.every((url) => /^https?:\/\//.test(url))) {
   throw new Error('set a URL without spaces, such as http://127.0.0.1:3000/buy');
 }
+if (URLS.some((url) => /^[^?]*,[\w.-]+:\d+\//.test(url))) throw new Error('begin each URL of a list with http:// or https://');
 if (!/^[A-Z]+$/.test(METHOD)) throw new Error(`${setting('METHOD')} must be a method, such as POST`);
 if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half of ${setting('SEATS')}`);
 
@@ -327,6 +329,7 @@ function settle(first, send, known) {
 /** @param {Buyer} buyer @param {Response} res */
 function countSale(buyer, res) {
   note('sale', show(res));
+  note('wording', wordingOf(res));
   const isOnlyAccepted = res.status === 202 && !shop.isSale && !__ENV.SOLD_TEXT;
   if (isOnlyAccepted && shop.countTickets) return;
   if (isOnlyAccepted) note('accepted', '');
@@ -336,6 +339,8 @@ function countSale(buyer, res) {
 // ---- One answer ----
 
 const SOLD_OUT = /sold.?out|out.of.stock|\bno.(more.|free.)?(seats|tickets|stock)|not.enough.(seats|tickets|stock)|agotad[oa]/i;
+const TAKEN = /already.(booked|taken|reserved|sold)|fully.booked/i;
+const REFUSED_STATUS = /^(rejected|refused|denied|declined|failed|wait.?list(ed)?)$/i;
 // The places whose name says that they hold a ticket, such as `id`, `order.id`, "Ticket 7" and /orders/7.
 const NOUN = '(ticket|order|booking|reservation|purchase)';
 const TICKET = new RegExp(`^(data )?id$|${NOUN}(s?[ _-]?(id|uuid|no|number|code|ref|reference)s?)?$|^url .*${NOUN}s$`);
@@ -348,12 +353,41 @@ function isSale(res, known) {
   if (shop.isSale) return res.status < 500 && shop.isSale(res);
   if (res.status < 200 || res.status >= 300) return false;
   if (__ENV.SOLD_TEXT) return hasText(res, __ENV.SOLD_TEXT);
-  if (__ENV.REFUSED_TEXT || res.status === 201) return true;
-  // Many shops refuse with 200. Such an answer says so, or it looks unlike the first sales and names no ticket.
+  if (__ENV.REFUSED_TEXT) return true;
   const json = parseJson(res.body);
-  if (json === false || json?.ok === false || json?.success === false || saysSoldOut(res)) return false;
+  if (REFUSED_STATUS.test(json?.status)) return false;
+  if (res.status === 201) return true;
+  // Many shops refuse with 200. Such an answer says so, or it looks unlike the first sales and names no ticket.
+  if (json === false || json?.ok === false || json?.success === false) return false;
+  const firstSales = known.repeats.map(({ ids }) => ids[0]);
+  // The sale of the last seat may also say that none is left.
+  if (saysSoldOut(res)) return !HAS_NAMED_SEATS && hasNewTicket(res, firstSales);
   if (ticketOf(res)) return true;
+  if (lacksId(res, firstSales)) return false;
   return !(json?.error && json.error !== '0') && (!known.outlines.length || known.outlines.includes(outline(res)));
+}
+
+/** Whether an answer names another ticket than the first sales, in the same place. @param {Response} res @param {Ids[]} sales */
+function hasNewTicket(res, sales) {
+  // A refused order may have an id, too, and 0 or -1 stands for no ticket.
+  const tickets = Object.entries(idsOf(res)).filter(([place, id]) => /ticket[ _]?(id)?$/.test(place) && !/^(0|-1)$/.test(id));
+  return sales.length > 0 && tickets.some(([place, id]) => sales.every((ids) => ids[place] && ids[place] !== id));
+}
+
+/** Whether an answer without a ticket lacks an id that all first sales had. @param {Response} res @param {Ids[]} sales */
+function lacksId(res, sales) {
+  const places = Object.keys(sales[0] ?? {}).filter((place) => sales.every((ids) => ids[place]));
+  if (parseJson(res.body) === undefined) return places.some((place) => TICKET.test(place));
+  const nulls = [...String(res.body).matchAll(/"(\w+)"\s*:\s*null/g)].map(([, name]) => name.toLowerCase());
+  const own = idsOf(res);
+  return places.some((place) => !own[place] && place.split(' ').some((name) => nulls.includes(name)));
+}
+
+/** Returns a value that is equal for answers that differ only in their ids and numbers. @param {Response} res */
+function wordingOf(res) {
+  const words = textsOf(res).flatMap(([, text]) => text.slice(0, 2000).split(' '));
+  // Only a hash goes into the summary, because an answer may repeat a secret.
+  return sha256(words.filter((word) => !/\d/.test(word)).join(' '), 'hex');
 }
 
 /** Whether the purchase may or may not have a ticket. @param {Response} res */
@@ -365,7 +399,7 @@ function isLost(res) {
 function saysSoldOut(res) {
   if (__ENV.REFUSED_TEXT) return hasText(res, __ENV.REFUSED_TEXT);
   // A long text may have these words for another reason: it is a whole catalogue, or an error page with source code.
-  return textsOf(res).some(([, text]) => text.length < 500 && SOLD_OUT.test(text));
+  return textsOf(res).some(([, text]) => text.length < 500 && (SOLD_OUT.test(text) || TAKEN.test(text)));
 }
 
 /** @param {Response} res @param {string | undefined} text */
@@ -442,7 +476,7 @@ function oneLine(text, most = 140) {
   return letters.slice(0, most).join('') + (letters.length > most ? '…' : '');
 }
 
-/** Numbers become strings, so that a long id keeps all digits. @param {unknown} text @returns {any} undefined if it is no JSON */
+/** Numbers become strings, so that a long id keeps all digits. @param {unknown} text @returns {any} undefined if it is not JSON */
 function parseJson(text) {
   if (/^\s*</.test(String(text))) return undefined;
   try {
@@ -562,7 +596,9 @@ function tally(data) {
   const [probablyOne, probablyTwo, noHint] = ['probably one', 'probably two', 'no hint'].map(repeats);
   const hasEnded = count('iterations') === BUYERS && notes('end').length > 0;
   const isComplete = hasEnded && !count('unknown') && data.metrics.unproven_retries?.values.rate !== 1;
-  const areSalesSure = !notes('never refuses').length && !notes('accepted').length;
+  // If a shop never seems to refuse but changes its words, some of its answers may be refusals with an id.
+  const mayHideRefusals = notes('sells for ever').length > 0 && new Set(notes('wording')).size > 1;
+  const areSalesSure = !notes('never refuses').length && !notes('accepted').length && !mayHideRefusals;
 
   // Different answers count as two tickets, unless the number of buyers with a ticket is just right.
   const missing = SEATS - count('sold');
@@ -603,7 +639,9 @@ function whyUnknown({ count, notes, hasEnded, isComplete, tickets, hasUnclearRep
   if (count('sold') > SEATS) {
     if (notes('accepted').length) return ['The shop answers 202, so it may decide later who gets a ticket.', ADD_COUNT];
     const ifNot = `If it is a sale, your shop has more than ${amount(SEATS, 'seat')}, or it does not stop selling.`;
-    return [`The shop never seemed to sell out. The last buyer got: ${notes('never refuses')[0]}`, IF_REFUSAL, ifNot];
+    if (/^[^{]+$/.test(HEADERS['idempotency-key'] ?? '')) return ['All buyers sent one key. Write {key} in the header Idempotency-Key.'];
+    const [last] = [...notes('never refuses'), ...notes('sells for ever')];
+    return [`The shop never seemed to sell out. The last buyer got: ${last}`, IF_REFUSAL, ifNot];
   }
   if (shop.countTickets && count('counted') < tickets) {
     return [`The answers show ${amount(tickets, 'ticket')}, but countTickets() has risen by ${count('counted')}.`];

@@ -73,6 +73,7 @@ async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     for variable in [
         "URL=",
         "URL=shop/buy",
+        "URL=http://127.0.0.1:1/buy,127.0.0.1:2/buy",
         "SEATS=ten",
         "SEATS=0",
         "BUYERS=1",

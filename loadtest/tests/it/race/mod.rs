@@ -1,5 +1,6 @@
 //! `loadtest race`: its verdicts for generated shops, and its flags.
 
+mod answers;
 mod flags;
 pub(crate) mod shop;
 mod verdicts;
