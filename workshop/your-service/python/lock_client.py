@@ -36,7 +36,7 @@ import uuid
 import weakref
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
@@ -158,7 +158,7 @@ class Lock:
             "this function does its work after the call has returned, so the decorator would protect nothing; "
             "write `with locks.lock(...)` or `async with locks.lock(...)` inside it"
         )
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        if _has_yield(function):
             raise TypeError(too_late)
 
         async def locked_async(*args: Any, **kwargs: Any) -> Any:
@@ -170,6 +170,8 @@ class Lock:
             with Lock(self._client, self._names, self._wait):
                 result = function(*args, **kwargs)
             if inspect.iscoroutine(result) or inspect.isasyncgen(result):  # another decorator has hidden an `async def`
+                raise TypeError(too_late)
+            if _has_yield(inspect.unwrap(function)) and isinstance(result, (AbstractContextManager, AbstractAsyncContextManager)):
                 raise TypeError(too_late)
             return result
 
@@ -214,6 +216,10 @@ class Grant:
         while seconds := self._session.time_to_next_check(until):
             await asyncio.sleep(seconds)
         return self.is_lost()
+
+
+def _has_yield(function: object) -> bool:
+    return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
 
 
 def _refuse_in_event_loop(blocking: str, instead: str) -> None:

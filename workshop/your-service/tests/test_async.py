@@ -4,7 +4,7 @@ import asyncio
 import functools
 import gc
 import threading
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 
 from clients import WithClients
 from servers import PATIENCE
@@ -172,3 +172,5 @@ class AsyncTests(WithClients):
         for function in (generator, async_generator):
             self.assertRaisesRegex(TypeError, "inside it", locked, function)
         self.assertRaisesRegex(TypeError, "inside it", locked(lambda: async_generator()))
+        for function in (contextmanager(generator), asynccontextmanager(async_generator)):
+            self.assertRaisesRegex(TypeError, "inside it", locked(function))
