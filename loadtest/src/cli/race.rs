@@ -17,7 +17,7 @@ Examples:
   loadtest race --init    writes a script, for a shop with a login or a cart
 
 Exit status: 0 no race found · 1 oversold, or a repeated purchase got a second ticket · 2 unknown ·
-3 usage, environment, or cut short. docs/your-service.md explains the results."#;
+3 usage, environment, or cut short. docs/race.md explains the results."#;
 
 /// Flags of `loadtest race`.
 #[derive(Debug, Clone, clap::Args)]
