@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times the verdict for each Python starter and solution, and checks that all runs print the same.
 
-Ends with 1 if a verdict is wrong or differs, or if a failure takes over 3 s or a pass over 20 s.
+Ends with 1 if a verdict is wrong or differs, or if a failure takes over 3 s or a pass over 10 s.
 """
 
 import argparse
@@ -43,7 +43,7 @@ def main() -> int:
     print(f"| program | median | slowest | {args.runs} runs |\n|---|---:|---:|---|")
     all_good = True
     for file in sorted(PROGRAMS.glob("0*.py"), key=lambda file: file.stem):
-        status, limit = (0, 20) if file.stem.endswith("solution") else (1, 3)
+        status, limit = (0, 10) if file.stem.endswith("solution") else (1, 3)
         command = [args.program, "exercise", file.name[:2], "--", *shlex.split(args.python), str(file)]
         seconds, is_right = measure(command, status, args.runs)
         is_quick = args.busy or max(seconds) <= limit

@@ -116,7 +116,9 @@ const NOT_NAMED = `
 `.trim();
 const NOT_AWAITED = `
  en: this call needs "await". Wait for each call before the next: no Promise.all, map or forEach.
+ en: If it has "await", look at the function around it: the call of that function needs "await" too.
  es: a esta llamada le falta "await". Espera cada llamada antes de la siguiente: sin Promise.all, map ni forEach.
+ es: Si ya tiene "await", mira la función que la contiene: la llamada a esa función también lo necesita.
 `.trim();
 
 /**

@@ -270,4 +270,82 @@ def reads_at_once(sequence):
     sell_both()
 
 
-globals()[sys.argv[1]](*sys.argv[2:])
+def releases_and_retries(tries):
+    first, second = shop.EVENTS
+    for _ in range(int(tries)):
+        shop.lock(first)
+        if shop.try_lock(second):
+            sell_both()
+            shop.unlock(second)
+            shop.unlock(first)
+            return
+        shop.unlock(first)
+
+
+def reads_under_the_lock(times):
+    for _ in range(int(times)):
+        shop.lock("gala")
+        seats = shop.read().seats
+        shop.unlock("gala")
+    if seats:
+        shop.lock("gala")
+        shop.write(seats - 1)
+
+
+def forgets_to_read_in_the_last_try(tries):
+    if any(shop.try_lock("gala") for _ in range(int(tries) - 1)):
+        sell()
+    elif shop.try_lock("gala"):
+        shop.write(0)
+
+
+def tries_to_pay(tries):
+    if any(shop.try_lock(shop.PURCHASE) for _ in range(int(tries))):
+        pay()
+
+
+def takes_the_lock_often(times):
+    for _ in range(int(times)):
+        shop.lock("gala")
+        shop.unlock("gala")
+    locked("gala", "pay")
+
+
+def polls_until_a_deadline():
+    """Its clock is simulated: a turn takes longer once any run has reached the deadline."""
+    has_waited = f"waited-{shop.BUYER}"
+    now, turn = 0, 2 if posix.access(has_waited, posix.F_OK) else 1
+    while now < 6:
+        if shop.try_lock("gala"):
+            sell()
+            return
+        now += turn
+    open(has_waited, "w").close()
+
+
+def sleeps_after_the_charge():
+    if not shop.is_paid():
+        charges("start", 9)
+        time.sleep(1)
+
+
+def sells_twice():
+    sell()
+    sell()
+
+
+def writes_twice():
+    if seats := shop.read().seats:
+        shop.write(seats - 1)
+        shop.write(seats - 1)
+
+
+def forgets_an_await():
+    async def buy():
+        sell()
+
+    buy()
+
+
+def main():
+    globals()[sys.argv[1]](*sys.argv[2:])

@@ -6,6 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use super::lang::tr;
 use super::report::Report;
 use super::table::{Narrator, copy_name};
+use super::{causes, line_ends};
 use crate::judge::{Error, RUNS_MAX};
 use crate::model::call::{Call, Next};
 use crate::model::order::{CALLS_MAX, REPEATS_MAX};
@@ -20,6 +21,22 @@ const SHOWN_STEPS_MAX: usize = 16;
 
 impl Report<'_> {
     pub(super) fn error(&self, error: &Error) -> String {
+        match (line_ends::advice(self.program, self.lang), error) {
+            // The file exists. What was not found is the interpreter in its first line, with a CR in its name.
+            (Some(advice), Error::Start(error)) if error.kind() == io::ErrorKind::NotFound => advice,
+            (Some(advice), _) => {
+                let symptom = self.symptom(error);
+                tr!(
+                    self.lang,
+                    "{advice}\n\nIn this run: {symptom}",
+                    "{advice}\n\nEn esta ejecución: {symptom}"
+                )
+            }
+            (None, _) => self.symptom(error),
+        }
+    }
+
+    fn symptom(&self, error: &Error) -> String {
         let (lang, name) = (self.lang, &self.program.name);
         match error {
             Error::Start(error) => {
@@ -55,7 +72,10 @@ impl Report<'_> {
                 "el veredicto es desconocido: el programa tiene demasiados órdenes (más de {RUNS_MAX} ejecuciones o {STATES_MAX} estados). Haz menos llamadas."
             ),
             Error::Run { world, who, problem, steps, output } => {
-                let (copy, problem) = (copy_name(*world, lang, *who), self.problem(*world, problem));
+                let own = steps.iter().filter(|(by, _)| by == who);
+                let earlier: Vec<_> = own.filter_map(|(_, step)| Some(step.exchange()?.0)).collect();
+                let (copy, problem) =
+                    (copy_name(*world, lang, *who), self.problem(*world, problem, &earlier, output));
                 let mut parts =
                     vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
                 if !steps.is_empty() {
@@ -74,9 +94,14 @@ impl Report<'_> {
         }
     }
 
-    fn problem(&self, world: World, problem: &Problem) -> String {
+    fn problem(&self, world: World, problem: &Problem, earlier: &[&Call], output: &str) -> String {
         let lang = self.lang;
         match problem {
+            Problem::Crashed(_) | Problem::Disconnected if causes::reports_missing_await(output) => tr!(
+                lang,
+                "did not wait for a call: an `await` is missing.\nIts output below names the line.",
+                "no esperó una llamada: falta un `await`.\nSu salida, más abajo, indica la línea."
+            ),
             Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
                 (Some(code), _) => tr!(
                     lang,
@@ -110,13 +135,13 @@ impl Report<'_> {
             ),
             Problem::Disconnected => tr!(
                 lang,
-                "closed a connection before the reply. Wait for each reply, without a timeout.",
-                "cerró una conexión antes de la respuesta. Espera cada respuesta, sin límite de tiempo."
+                "closed a connection before the reply.\nWait for each reply, without a timeout, and look for a missing `await`.",
+                "cerró una conexión antes de la respuesta.\nEspera cada respuesta, sin límite de tiempo, y mira si falta un `await`."
             ),
             Problem::TwoCalls => tr!(
                 lang,
-                "made two calls at once.\nWait for each reply before the next call: use no threads or background jobs.",
-                "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: no uses hilos ni tareas en segundo plano."
+                "made two calls at once.\nWait for each reply before the next call: look for a missing `await`, and use no threads or background jobs.",
+                "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses hilos ni tareas en segundo plano."
             ),
             Problem::BadCall { request, reason } => {
                 let (reason, calls) = (self.bad_call(reason), lang.command("calls"));
@@ -126,18 +151,20 @@ impl Report<'_> {
                     "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
                 )
             }
-            Problem::Differs { before, now } => self.difference(world, before, now),
+            Problem::Differs { before, now } => self.difference(world, earlier, before, now),
             Problem::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
         }
     }
 
     /// Names the cause by the part of the call that differs.
-    fn difference(&self, world: World, before: &Next, now: &Next) -> String {
+    fn difference(&self, world: World, earlier: &[&Call], before: &Next, now: &Next) -> String {
         let lang = self.lang;
         let calls = match (before, now) {
             (Next::Call(before), Next::Call(now)) => Some((before, now)),
             _ => None,
         };
+        let is_retry =
+            |next: &Next| matches!(next, Next::Call(call) if earlier.iter().any(|it| it.is_like(call)));
         let cause = match calls {
             Some((Call::Charge { key: Some(_) }, Call::Charge { key: Some(_) })) => {
                 return tr!(
@@ -150,7 +177,7 @@ impl Report<'_> {
             }
             Some((Call::Lock { names: a, .. }, Call::Lock { names: b, .. }))
             | Some((Call::Unlock { names: a }, Call::Unlock { names: b }))
-                if a != b =>
+                if a != b && is_retry(before) == is_retry(now) =>
             {
                 tr!(
                     lang,
@@ -162,6 +189,13 @@ impl Report<'_> {
                 lang,
                 "A number changes from run to run. Take tokens and versions from the shop's replies, not from the clock or by chance.",
                 "Un número cambia en cada ejecución. Toma los tokens y las versiones de las respuestas de la tienda, no del reloj ni del azar."
+            ),
+            _ if is_retry(before) || is_retry(now) => tr!(
+                lang,
+                "Its loop seems to end at a deadline, or by chance. A deadline can be right, but the judge does not control the clock.\n\
+                 Count the attempts instead: for example, stop after 5.",
+                "Su bucle parece terminar al vencer un plazo, o al azar. Un plazo puede ser correcto, pero el juez no controla el reloj.\n\
+                 Cuenta los intentos: por ejemplo, termina después de 5."
             ),
             _ => tr!(
                 lang,

@@ -1,8 +1,10 @@
 //! `last-ticket exercise`: lists the exercises, writes the starters, shows a task, or judges a program.
 
+mod causes;
 mod check;
 mod errors;
 pub(crate) mod lang;
+mod line_ends;
 mod report;
 mod starters;
 mod table;

@@ -1,15 +1,15 @@
 //! Puts a verdict into words: what went wrong, and what was tried.
 
-use super::TEXT_WIDTH;
 use super::lang::{Lang, plural, tr};
 use super::table::{BUYERS, Narrator, copy_name};
+use super::{TEXT_WIDTH, causes, line_ends};
 use crate::catalogue::Exercise;
-use crate::judge::{Failure, Tried, Verdict};
-use crate::model::call::Call;
+use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, Tried, Verdict};
 use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
+use crate::model::search::{Loops, STATES_MAX};
 use crate::model::shop::Wrong;
 use crate::model::world::{Copies, World};
-use crate::model::{BOTH, Faults, Goal, Who};
+use crate::model::{Faults, Goal, Who};
 use crate::plan::{self, Part};
 use crate::program::Program;
 
@@ -23,22 +23,31 @@ impl Report<'_> {
     pub(super) fn verdict(&self, verdict: &Verdict) -> String {
         let (lang, number, bounds) = (self.lang, self.exercise.number, self.bounds(&verdict.tried));
         if let Some(failure) = &verdict.failure {
+            let cause = line_ends::advice(self.program, lang)
+                .or_else(|| Some(textwrap::fill(&causes::cause(failure, lang)?, TEXT_WIDTH)));
+            let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
             let (failure, judge) = (self.failure(failure), lang.command(number));
             return tr!(
                 lang,
-                "not yet: {failure}\n\n{bounds}\nHint: {judge} --hint",
-                "todavía no: {failure}\n\n{bounds}\nPista: {judge} --hint"
+                "not yet: {failure}{cause}\n\n{bounds}\nHint: {judge} --hint",
+                "todavía no: {failure}{cause}\n\n{bounds}\nPista: {judge} --hint"
             );
         }
-        let mut lines = vec![
+        let solved = if verdict.tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
             tr!(
                 lang,
                 "solved: each order has the right outcome.",
                 "resuelto: cada orden da el resultado correcto."
-            ),
-            bounds,
-        ];
-        if verdict.tried.gives_up {
+            )
+        } else {
+            tr!(
+                lang,
+                "solved: no wrong outcome was found, but not all orders were tried.",
+                "resuelto: no se encontró ningún error, pero no se probaron todos los órdenes."
+            )
+        };
+        let mut lines = vec![solved, bounds];
+        if verdict.tried.iter().any(|tried| tried.gives_up) {
             let note = tr!(
                 lang,
                 "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a real \
@@ -74,67 +83,36 @@ impl Report<'_> {
                 "{wrong}. El programa terminó sin llamar a la tienda."
             );
         }
-        let introduction = if failure.needs_clock {
-            tr!(
+        let introduction = match failure.found_by {
+            FoundBy::Clock => tr!(
                 lang,
                 "A key or the name of a lock is made from the clock",
                 "Una clave o el nombre de un bloqueo se crea con el reloj"
-            )
-        } else if *world == World::all(world.goal)[0] {
-            tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
-        } else {
-            let world = self.world(*world);
-            tr!(
-                lang,
-                "The program must also work for {world}",
-                "El programa también debe funcionar con {world}"
-            )
+            ),
+            _ if *world != World::all(world.goal)[0] => {
+                let world = self.world(*world);
+                tr!(
+                    lang,
+                    "The program must also work for {world}",
+                    "El programa también debe funcionar con {world}"
+                )
+            }
+            FoundBy::Search(Loops::Whole) => {
+                tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
+            }
+            FoundBy::Search(Loops::Interrupted) => {
+                tr!(lang, "An order that shows it", "Un orden que lo muestra")
+            }
+            FoundBy::InStep => {
+                tr!(
+                    lang,
+                    "It happens when both copies run in step",
+                    "Ocurre cuando las dos copias avanzan a la par"
+                )
+            }
         };
         let table = Narrator::new(*world, lang, random_names).table(steps, waiting);
-        let cause =
-            self.cause_in_names(failure).map(|cause| format!("\n\n{}", textwrap::fill(&cause, TEXT_WIDTH)));
-        format!("{wrong}. {introduction}:\n{table}{}", cause.unwrap_or_default())
-    }
-
-    /// Says what is wrong with a key or a random name, because the table shows them only as numbers.
-    fn cause_in_names(&self, failure: &Failure) -> Option<String> {
-        if failure.needs_clock {
-            return None;
-        }
-        let calls = || failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
-        let are_all_keyed = calls().all(|call| !matches!(call, Call::Charge { key: None }));
-        if matches!(failure.wrong, Wrong::ChargedTwice { .. }) && are_all_keyed {
-            return Some(tr!(
-                self.lang,
-                "The key has changed between the charges: it is made from the clock, or from another value that changes.",
-                "La clave cambió entre los cobros: se crea con el reloj, o con otro valor que cambia."
-            ));
-        }
-        let keys = BOTH.map(|who| {
-            let own =
-                failure.steps.iter().filter(|(by, _)| *by == who).filter_map(|(_, step)| step.exchange());
-            own.filter(|(call, _)| matches!(call, Call::Charge { .. }))
-                .flat_map(|(call, _)| call.names())
-                .collect::<Vec<_>>()
-        });
-        let are_two_purchases = failure.world.copies != Copies::DoubleClick;
-        if matches!(failure.wrong, Wrong::NotCharged { .. })
-            && are_two_purchases
-            && keys[0].iter().any(|key| keys[1].contains(key))
-        {
-            return Some(tr!(
-                self.lang,
-                "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for both.",
-                "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj pueden ser iguales en ambas."
-            ));
-        }
-        calls().flat_map(Call::lock_names).any(|name| failure.random_names.contains(name)).then(|| {
-            tr!(
-                self.lang,
-                "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
-                "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
-            )
-        })
+        format!("{wrong}. {introduction}:\n{table}")
     }
 
     fn wrong(&self, world: World, wrong: Wrong) -> String {
@@ -162,6 +140,10 @@ impl Report<'_> {
                 lang,
                 "the stock ends at {stored}, and should be {free}",
                 "el inventario termina en {stored} y debería ser {free}"
+            ),
+            Wrong::SeveralTickets { buyer, tickets } => about(
+                buyer,
+                tr!(lang, "got {tickets} tickets for one event", "recibió {tickets} boletos para un evento"),
             ),
             Wrong::Cart { buyer } => about(
                 buyer,
@@ -208,9 +190,10 @@ impl Report<'_> {
         }
     }
 
-    fn bounds(&self, Tried { orders, worlds, has_repeats, .. }: &Tried) -> String {
+    fn bounds(&self, tried: &[Tried]) -> String {
         let lang = self.lang;
-        let worlds = worlds.iter().map(|world| self.world(*world)).collect::<Vec<_>>().join("; ");
+        let orders = tried.iter().map(|tried| tried.orders).fold(0, u64::saturating_add);
+        let worlds = tried.iter().map(|tried| self.world(tried.world)).collect::<Vec<_>>().join("; ");
         let faults = match self.exercise.faults {
             Faults::None => tr!(lang, "no pauses or lost replies", "sin pausas ni respuestas perdidas"),
             Faults::LongPause => tr!(
@@ -225,18 +208,31 @@ impl Report<'_> {
                 "{LOSSES_MAX} peticiones o respuestas perdidas"
             ),
         };
-        let mut text = tr!(
+        let text = tr!(
             lang,
             "Orders tried: {orders}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
             "Órdenes probados: {orders}. Casos: {worlds}. Límites: 2 copias; {faults}."
         );
-        if *has_repeats {
-            text += &tr!(
-                lang,
-                " A repeated call is followed up to {REPEATS_MAX} times, and reordered only the first times.",
-                " Una llamada repetida se sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras."
-            );
+        textwrap::fill(&(text + &self.left_out(tried)), TEXT_WIDTH)
+    }
+
+    fn left_out(&self, tried: &[Tried]) -> String {
+        match tried.iter().map(|tried| tried.coverage).max() {
+            None | Some(Coverage::AllOrders) => String::new(),
+            Some(Coverage::FirstTurns) => tr!(
+                self.lang,
+                " A repeated call is followed up to {REPEATS_MAX} times, and reordered only the first times. \
+                 If the program gives up later, what it then does is unknown.",
+                " Una llamada repetida se sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras. \
+                 Si el programa se rinde más tarde, no se sabe qué hace entonces."
+            ),
+            Some(Coverage::TooManyOrders) => tr!(
+                self.lang,
+                " A repeated call has too many orders (over {LOOP_RUNS_MAX} further runs or {STATES_MAX} states). \
+                 With fewer attempts, the judge can try them all.",
+                " Una llamada repetida tiene demasiados órdenes (más de {LOOP_RUNS_MAX} ejecuciones adicionales o \
+                 {STATES_MAX} estados). Con menos intentos, el juez puede probarlos todos."
+            ),
         }
-        textwrap::fill(&text, TEXT_WIDTH)
     }
 }

@@ -3,10 +3,14 @@
 //! Runs happen in parallel, but their results are used in the sequence of the questions. So the verdict does not depend
 //! on which process is faster.
 //!
+//! Loops multiply the orders, so the cheap ones come first: loops that are not interrupted, then both copies in step,
+//! and then all other orders, as far as [`LOOP_RUNS_MAX`] allows.
+//!
 //! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more runs test
 //! this: they look for keys and names from the clock, for random decisions, and for two calls at once.
 
 mod runs;
+mod together;
 
 use std::io;
 use std::time::Duration;
@@ -19,15 +23,18 @@ use crate::catalogue::Exercise;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next};
 use crate::model::order::{Order, Step};
-use crate::model::search::{Findings, Stop, search};
+use crate::model::search::{Findings, Loops, Stop, search};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
 use crate::model::{BOTH, Who};
 use crate::program::{Problem, Program, Running};
-use runs::{blame, next_second, run_alone};
+use runs::{blame, next_second};
+use together::Pace;
 
 /// Runs of the program for the search in one world.
 pub(crate) const RUNS_MAX: usize = 2_000;
+/// Further runs, in all worlds together, for the orders in which a loop is interrupted.
+pub(crate) const LOOP_RUNS_MAX: usize = 500;
 /// More than there are processors, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;
 /// Orders that are run again before a program passes, to notice random decisions.
@@ -36,27 +43,43 @@ const REPEATED_ORDERS: usize = 4;
 const REPLY_DELAY: Duration = Duration::from_millis(40);
 
 pub(crate) struct Verdict {
-    pub(crate) tried: Tried,
+    pub(crate) tried: Vec<Tried>,
     pub(crate) failure: Option<Failure>,
 }
 
-/// The sum of the [`Findings`] in all worlds up to the verdict.
-#[derive(Default)]
+/// What the judge has tried in one world.
 pub(crate) struct Tried {
-    pub(crate) worlds: Vec<World>,
+    pub(crate) world: World,
     pub(crate) orders: u64,
-    pub(crate) has_repeats: bool,
+    pub(crate) coverage: Coverage,
     pub(crate) gives_up: bool,
-    /// For each world, its longest orders that end well.
-    samples: Vec<Vec<Order>>,
+    /// The longest orders that end well.
+    samples: Vec<Order>,
+}
+
+/// Whether a bound has left orders out. A later variant leaves out more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Coverage {
+    AllOrders,
+    /// The later turns of a loop were not interrupted, or not followed.
+    FirstTurns,
+    /// The orders of the loops need too many runs or states.
+    TooManyOrders,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FoundBy {
+    Search(Loops),
+    InStep,
+    /// The order went well before, when the clock showed other times.
+    Clock,
 }
 
 pub(crate) struct Failure {
     pub(crate) wrong: Wrong,
     pub(crate) world: World,
     pub(crate) steps: Vec<(Who, Step)>,
-    /// Whether the order went well before, when the clock showed other times.
-    pub(crate) needs_clock: bool,
+    pub(crate) found_by: FoundBy,
     /// The calls of a deadlock.
     pub(crate) waiting: Vec<(Who, Call)>,
     pub(crate) random_names: Vec<Name>,
@@ -95,53 +118,87 @@ impl<'a> Judge<'a> {
         next_second().await;
         verdict.failure = self.pay_twice_in_one_second().await?;
         if verdict.failure.is_none() {
-            let changed = self.repeat(&verdict.tried.samples).await?;
+            let changed = self.repeat(&verdict.tried).await?;
             // The copies had this name in common only because they ran in the same second.
             if self.behaviour.shared_names().iter().any(|name| changed.contains(name)) {
                 self.behaviour.forget(1);
                 verdict = self.search_all_worlds().await?;
             }
         }
-        verdict.failure = verdict.failure.map(|failure| Failure { needs_clock: true, ..failure });
+        verdict.failure = verdict.failure.map(|failure| Failure { found_by: FoundBy::Clock, ..failure });
         Ok(verdict)
     }
 
     async fn search_all_worlds(&mut self) -> Result<Verdict, Error> {
-        let mut tried = Tried::default();
+        let mut tried = Vec::new();
         for world in World::all(self.exercise.goal) {
-            let Findings { stop, complete, orders, has_repeats, gives_up, .. } = self.explore(world).await?;
-            tried.worlds.push(world);
-            tried.orders = tried.orders.saturating_add(orders);
-            tried.has_repeats |= has_repeats;
-            tried.gives_up |= gives_up;
-            tried.samples.push(complete.into_iter().rev().take(REPEATED_ORDERS).collect());
-            match stop {
-                Some(Stop::Wrong(order, wrong)) => {
-                    let copies = self.confirm(&order).await?;
-                    return Ok(Verdict { tried, failure: Some(failure(order, wrong, copies).await) });
-                }
-                Some(Stop::Endless(order, who)) => {
-                    let mut copy = self.replay(&order, who, None).await?;
-                    return Err(blame(&mut copy, &order, order.steps.len(), Problem::Endless));
-                }
-                Some(Stop::TooLarge) => return Err(Error::TooLarge),
-                None => {}
+            let mut runs_left = RUNS_MAX;
+            let Findings { stop, complete, orders, has_repeats, gives_up, .. } =
+                self.explore(world, Loops::Whole, &mut runs_left).await?;
+            let coverage = if has_repeats { Coverage::FirstTurns } else { Coverage::AllOrders };
+            let samples = complete.into_iter().rev().take(REPEATED_ORDERS).collect();
+            tried.push(Tried { world, orders, coverage, gives_up, samples });
+            let failure = match stop {
+                Some(stop) => Some(self.show(stop, Loops::Whole).await?),
+                None if has_repeats => self.run_together(world, Pace::InStep).await?,
+                None => None,
+            };
+            if failure.is_some() {
+                return Ok(Verdict { tried, failure });
             }
         }
-        Ok(Verdict { tried, failure: None })
+        let failure = self.interrupt_loops(&mut tried).await?;
+        Ok(Verdict { tried, failure })
     }
 
-    async fn explore(&mut self, world: World) -> Result<Findings, Error> {
-        let mut runs = 0;
+    /// Searches again in each world in which orders of a loop were left out.
+    async fn interrupt_loops(&mut self, tried: &mut [Tried]) -> Result<Option<Failure>, Error> {
+        let mut runs_left = LOOP_RUNS_MAX;
+        for tried in tried.iter_mut().filter(|tried| tried.coverage != Coverage::AllOrders) {
+            let findings = self.explore(tried.world, Loops::Interrupted, &mut runs_left).await?;
+            tried.orders = tried.orders.max(findings.orders);
+            tried.gives_up |= findings.gives_up;
+            tried.coverage = match findings.stop {
+                Some(Stop::TooLarge) => Coverage::TooManyOrders,
+                Some(stop) => return self.show(stop, Loops::Interrupted).await.map(Some),
+                None if findings.has_repeats => Coverage::FirstTurns,
+                None => Coverage::AllOrders,
+            };
+        }
+        Ok(None)
+    }
+
+    /// Plays the order that has stopped a search with new copies.
+    async fn show(&self, stop: Stop, loops: Loops) -> Result<Failure, Error> {
+        match stop {
+            Stop::Wrong(order, wrong) => {
+                let copies = self.confirm(&order).await?;
+                Ok(failure(order, wrong, copies, FoundBy::Search(loops)).await)
+            }
+            Stop::Endless(order, who) => {
+                let mut copy = self.replay(&order, who, None).await?;
+                Err(blame(&mut copy, &order, order.steps.len(), Problem::Endless))
+            }
+            Stop::TooLarge => Err(Error::TooLarge),
+        }
+    }
+
+    async fn explore(
+        &mut self,
+        world: World,
+        loops: Loops,
+        runs_left: &mut usize,
+    ) -> Result<Findings, Error> {
         loop {
-            let findings = search(Order::new(world, self.exercise.faults), &mut self.behaviour);
-            if findings.questions.is_empty() {
+            let findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
+            // Among interrupted loops, the search for a shorter failure could use up the runs.
+            if findings.questions.is_empty() || (loops == Loops::Interrupted && findings.stop.is_some()) {
                 return Ok(findings);
             }
-            runs += findings.questions.len();
-            if runs > RUNS_MAX {
-                return Err(Error::TooLarge);
+            if findings.questions.len() > *runs_left {
+                return Ok(Findings { stop: Some(Stop::TooLarge), ..findings });
             }
+            *runs_left -= findings.questions.len();
             let answers = stream::iter(findings.questions).map(|(order, who)| self.observe(order, who));
             let answers: Vec<_> = answers.buffered(PARALLEL_RUNS_MAX).try_collect().await?;
             for (order, who, last) in answers {
@@ -151,9 +208,9 @@ impl<'a> Judge<'a> {
     }
 
     /// Plays orders of each world again, slowly. Returns the keys and names for which the copies have now chosen others.
-    async fn repeat(&self, samples: &[Vec<Order>]) -> Result<Vec<Name>, Error> {
-        let per_world = REPEATED_ORDERS.div_ceil(samples.len());
-        let orders = samples.iter().flat_map(|orders| orders.iter().cycle().take(per_world));
+    async fn repeat(&self, tried: &[Tried]) -> Result<Vec<Name>, Error> {
+        let per_world = REPEATED_ORDERS.div_ceil(tried.len());
+        let orders = tried.iter().flat_map(|tried| tried.samples.iter().cycle().take(per_world));
         let runs = orders.flat_map(|order| BOTH.map(|who| self.replay(order, who, Some(REPLY_DELAY))));
         let mut changed = Vec::new();
         for copy in future::join_all(runs).await {
@@ -165,32 +222,17 @@ impl<'a> Judge<'a> {
     /// Runs two purchases in the same second. Where replies can be lost, the second purchase then retries in the next
     /// second. A key from the clock is equal where it must differ, or differs where it must be equal.
     async fn pay_twice_in_one_second(&self) -> Result<Option<Failure>, Error> {
-        let Exercise { goal, faults, .. } = *self.exercise;
+        let goal = self.exercise.goal;
         if !goal.is_payment()
             || !self.behaviour.has_call(|call| matches!(call, Call::Charge { key: Some(_) }))
         {
             return Ok(None);
         }
-        let mut order = Order::new(World::two_purchases(goal), faults);
-        let mut copies = self.start_both(&order).await?;
-        for who in BOTH {
-            match run_alone(&mut copies[who], &mut order, who == 1).await {
-                Ok(Some(Next::End)) => {}
-                Ok(_) => {
-                    let wrong = order.shop.wrong_now().unwrap_or(Wrong::Deadlock);
-                    return Ok(Some(failure(order, wrong, copies).await));
-                }
-                // The client's timeout is shorter than the delay of a reply. That is not a wrong outcome.
-                Err(Problem::Disconnected) => return Ok(None),
-                Err(problem) => return Err(blame(&mut copies[who], &order, order.steps.len(), problem)),
-            }
-        }
-        let Some(wrong) = order.wrong_at_end() else { return Ok(None) };
-        Ok(Some(failure(order, wrong, copies).await))
+        self.run_together(World::two_purchases(goal), Pace::RealTime).await
     }
 }
 
-async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>) -> Failure {
+async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>, found_by: FoundBy) -> Failure {
     let mut waiting = Vec::new();
     for copy in copies.iter_mut().filter(|_| wrong == Wrong::Deadlock) {
         if let Ok(Next::Call(call)) = copy.next().await {
@@ -199,13 +241,5 @@ async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>) -> Failur
     }
     let random_names = copies.iter().flat_map(Running::random_names).collect();
     let outputs = copies.iter_mut().map(|copy| (copy.who, copy.output())).collect();
-    Failure {
-        wrong,
-        world: order.world(),
-        steps: order.steps,
-        needs_clock: false,
-        waiting,
-        random_names,
-        outputs,
-    }
+    Failure { wrong, world: order.world(), steps: order.steps, found_by, waiting, random_names, outputs }
 }

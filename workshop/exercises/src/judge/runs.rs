@@ -4,8 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::{Error, Judge};
 use crate::model::Who;
-use crate::model::call::{Next, Reply};
-use crate::model::order::{CALLS_MAX, Loss, Order, REPEATS_MAX};
+use crate::model::call::Next;
+use crate::model::order::{CALLS_MAX, Order, REPEATS_MAX};
 use crate::program::{Problem, Running};
 
 impl Judge<'_> {
@@ -16,7 +16,7 @@ impl Judge<'_> {
         who: Who,
     ) -> Result<(Order, Who, Option<Next>), Error> {
         let mut copy = self.replay(&order, who, None).await?;
-        match run_alone(&mut copy, &mut order, false).await {
+        match run_alone(&mut copy, &mut order).await {
             Ok(last) => Ok((order, who, last)),
             Err(problem) => Err(blame(&mut copy, &order, order.steps.len(), problem)),
         }
@@ -90,12 +90,8 @@ impl Judge<'_> {
 }
 
 /// Continues an order with the calls of one copy until it ends or waits, and returns what it did last. Returns `None` at
-/// a wrong outcome. With `lose_a_reply`, the first reply that the exercise can lose is lost, after a delay.
-pub(super) async fn run_alone(
-    copy: &mut Running,
-    order: &mut Order,
-    mut lose_a_reply: bool,
-) -> Result<Option<Next>, Problem> {
+/// a wrong outcome.
+async fn run_alone(copy: &mut Running, order: &mut Order) -> Result<Option<Next>, Problem> {
     let who = copy.who;
     while order.shop.wrong_now().is_none() {
         let call = match copy.next().await {
@@ -113,11 +109,7 @@ pub(super) async fn run_alone(
         if order.seen_by(who).count() >= CALLS_MAX || (waits && order.is_alone(who)) {
             return Err(Problem::Endless);
         }
-        if order.can_lose(&call) && std::mem::take(&mut lose_a_reply) {
-            next_second().await;
-            order.lose(who, &call, Loss::Reply);
-            copy.answer(Reply::Timeout)?;
-        } else if !waits && let Some(reply) = order.call(who, &call) {
+        if !waits && let Some(reply) = order.call(who, &call) {
             copy.answer(reply)?;
         } else {
             return Ok(Some(Next::Call(call)));

@@ -132,7 +132,7 @@ impl Order {
     }
 
     /// Adds the end of a copy as a separate step.
-    pub(super) fn end_as_step(&mut self, who: Who) {
+    pub(crate) fn end_as_step(&mut self, who: Who) {
         self.end(who);
         self.copies[who].is_polling = false;
         self.steps.push((who, Step::End));
@@ -147,7 +147,7 @@ impl Order {
         self.shop.world
     }
 
-    pub(super) fn holds_locks(&self, who: Who) -> bool {
+    pub(crate) fn holds_locks(&self, who: Who) -> bool {
         !self.locks.held_by(who).is_empty()
     }
 

@@ -5,7 +5,8 @@
 //! judge. Its result is final when it has no questions.
 //!
 //! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if the loop
-//! ends. Otherwise the copy waits, as it would for a lock.
+//! ends. Otherwise the copy waits, as it would for a lock. A loop that ends by itself, such as one with three attempts,
+//! has a finite but often large number of orders. [`Loops`] says whether the search tries them.
 //!
 //! A copy that ends with locks keeps them for a moment after its last call. Only a call that does not wait for a lock
 //! can notice this. So the end is a separate move only in programs that have such a call.
@@ -21,6 +22,18 @@ use super::{BOTH, Who, other};
 
 /// Different states in one search.
 pub(crate) const STATES_MAX: usize = 100_000;
+/// Turns of a loop in which the other copy can interrupt it. It is well below [`REPEATS_MAX`], so that a copy does not
+/// count as endless only because it was interrupted in each turn.
+pub(crate) const INTERRUPTED_TURNS_MAX: usize = 12;
+
+/// What the search does with a loop that ends by itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loops {
+    /// After its first turns, the rest is one move.
+    Whole,
+    /// Each call is a move.
+    Interrupted,
+}
 
 #[derive(Default)]
 pub(crate) struct Findings {
@@ -44,10 +57,11 @@ pub(crate) enum Stop {
     TooLarge,
 }
 
-pub(crate) fn search(start: Order, behaviour: &mut Behaviour) -> Findings {
+pub(crate) fn search(start: Order, loops: Loops, behaviour: &mut Behaviour) -> Findings {
     let views = BOTH.map(|who| View::start(start.world(), who));
     let mut search = Search {
         ends_are_moves: behaviour.has_call(|call| matches!(call, Call::Lock { wait: false, .. })),
+        loops,
         behaviour,
         by_length: BTreeMap::new(),
         asked: HashSet::new(),
@@ -61,6 +75,7 @@ pub(crate) fn search(start: Order, behaviour: &mut Behaviour) -> Findings {
 struct Search<'a> {
     behaviour: &'a mut Behaviour,
     ends_are_moves: bool,
+    loops: Loops,
     by_length: BTreeMap<usize, Level>,
     asked: HashSet<(Who, View)>,
     findings: Findings,
@@ -193,9 +208,25 @@ impl Search<'_> {
     fn advance(&mut self, from: &State, who: Who) -> Option<State> {
         let mut state = from.clone();
         self.step(&mut state, who)?;
-        let other_waits = state.order.is_polling(who) && self.step_with_news(from, other(who)).is_none();
+        if !state.order.is_polling(who) {
+            return Some(state);
+        }
+        if self.loops == Loops::Interrupted
+            && state.order.repeats(who) <= INTERRUPTED_TURNS_MAX
+            && let Some(end) = self.finish_loop(state.clone(), who, false)
+        {
+            // If the rest of the loop is not known yet, the state at its end leads to that question.
+            let is_known = self.behaviour.next(who, end.views[who]).is_some();
+            return Some(if is_known { state } else { end });
+        }
+        self.findings.has_repeats = true;
+        let other_waits = self.step_with_news(from, other(who)).is_none();
+        self.finish_loop(state, who, other_waits)
+    }
+
+    /// Executes the calls of a copy for as long as it polls. Returns `None` if its loop does not end.
+    fn finish_loop(&mut self, mut state: State, who: Who, other_waits: bool) -> Option<State> {
         while state.order.is_polling(who) && state.order.shop.wrong_now().is_none() {
-            self.findings.has_repeats = true;
             // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in between.
             if other_waits && let Some(state) = self.step_with_news(&state, other(who)) {
                 return Some(state);

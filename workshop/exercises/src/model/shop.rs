@@ -22,6 +22,11 @@ pub(crate) enum Wrong {
         stored: i32,
         free: i32,
     },
+    /// A buyer has more than one ticket for the same event.
+    SeveralTickets {
+        buyer: usize,
+        tickets: i32,
+    },
     /// A buyer has neither one ticket for each event nor none at all.
     Cart {
         buyer: usize,
@@ -146,6 +151,9 @@ impl Shop {
 
     fn wrong_sale(&self) -> Option<Wrong> {
         for buyer in BOTH {
+            if let Some(tickets @ 2..) = self.stock.values().map(|stock| stock.tickets[buyer]).max() {
+                return Some(Wrong::SeveralTickets { buyer, tickets });
+            }
             let has_of_each = |tickets| self.stock.values().all(|stock| stock.tickets[buyer] == tickets);
             if !has_of_each(0) && !has_of_each(1) {
                 return Some(Wrong::Cart { buyer });

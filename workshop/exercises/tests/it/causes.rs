@@ -1,4 +1,4 @@
-//! A program whose calls depend on more than its replies does not pass, and the message names the cause.
+//! The message names the cause of a failure, also if the calls of a program depend on more than its replies.
 
 use crate::support::{Folder, LANGS, Run, for_each_in_parallel};
 
@@ -38,6 +38,7 @@ fn a_key_that_changes_only_in_some_runs_is_named() {
 fn a_key_or_a_lock_from_the_clock_does_not_pass() {
     let Some(folder) = Folder::with_python() else { return };
     let cases = [
+        ("6", "sleeps_after_the_charge", "clock"),
         ("6", "charges clock 9", "clock"),
         ("5", "looks_and_charges_by_the_clock", "clock"),
         ("6", "charges start 9", "clock"),
@@ -61,4 +62,46 @@ fn a_token_from_the_clock_is_named() {
     folder
         .run("3 -- python3 attempts.py sends_the_time_as_token")
         .shows(3, "A number changes from run to run");
+}
+
+#[test]
+fn a_deadline_is_named_with_the_advice_to_count_attempts() {
+    for (lang, cause, advice) in
+        [("en", "deadline", "Count the attempts"), ("es", "plazo", "Cuenta los intentos")]
+    {
+        let Some(folder) = Folder::with_python() else { return };
+        let run = folder.run(&format!("1 --lang {lang} -- python3 attempts.py polls_until_a_deadline"));
+        run.shows(3, cause).shows(3, advice);
+    }
+}
+
+#[test]
+fn a_failure_says_what_really_happened() {
+    let Some(folder) = Folder::with_python() else { return };
+    for (number, attempt, english, spanish) in [
+        (1, "locked gala sells_twice", "Ana got 2 tickets", "Ana recibió 2 boletos"),
+        (1, "locked gala writes_twice", "Ana bought more than once", "Ana compró más de una vez"),
+        (1, "forgets_an_await", "An `await` is missing", "Falta un `await`"),
+        (5, "pay", "A charge arrived without a key", "Un cobro llegó sin clave"),
+        (6, "charges purchase 1", "No charge for this purchase", "Ningún cobro de esta compra"),
+    ] {
+        for (lang, text) in [("en", english), ("es", spanish)] {
+            folder.run(&format!("{number} --lang {lang} -- python3 attempts.py {attempt}")).shows(1, text);
+        }
+    }
+}
+
+#[test]
+fn the_line_ends_of_windows_are_named_where_they_break_a_script() {
+    let Some(folder) = Folder::with_python() else { return };
+    // Linux cannot start a file that is open for writing, as it could be in a child of another test.
+    let create = r"printf '#!/bin/sh\r\nset -e\r\n' >buy && chmod +x buy";
+    Run::of(std::process::Command::new("sh").args(["-c", create]).current_dir(folder.path("."))).shows(0, "");
+    for command in ["sh buy", "/bin/sh -e buy", "./buy"] {
+        folder.run(&format!("1 -- {command}")).shows(3, "buy\" has the line ends of Windows (CRLF)");
+    }
+    folder.write("quiet.sh", "seats=1\r\n");
+    folder.run("1 --lang es -- sh quiet.sh").shows(1, "finales de línea de Windows (CRLF)");
+    folder.write("mine.py", "#!/usr/bin/env python3\r\nraise SystemExit(7)\r\n");
+    assert!(!folder.run("1 -- python3 mine.py").shows(3, "status 7").err.contains("CRLF"));
 }

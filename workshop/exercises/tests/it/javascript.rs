@@ -29,10 +29,16 @@ fn a_forgotten_await_is_named_with_its_line() {
         (2, "['a', 'b'].forEach(async (name) => { await shop.lock(name); });"),
         (2, "await Promise.all([shop.read(),\nshop.read()]);"),
     ] {
-        judge(&folder, "1", code).shows(3, &format!("| mine.mjs:{line}: this call needs \"await\""));
+        judge(&folder, "1", code)
+            .shows(3, "an `await` is missing")
+            .shows(3, &format!("| mine.mjs:{line}: this call needs \"await\""));
     }
+    let code = "async function sell() { await shop.read(); }\nsell();\nawait shop.unlock('gala');";
+    judge(&folder, "1", code).shows(3, "the call of that function needs \"await\" too");
     let Some(folder) = Folder::with_node("es") else { return };
-    judge(&folder, "1 --lang es", "shop.read();").shows(3, "| mine.mjs:2: a esta llamada le falta \"await\"");
+    judge(&folder, "1 --lang es", "shop.read();")
+        .shows(3, "falta un `await`")
+        .shows(3, "| mine.mjs:2: a esta llamada le falta \"await\"");
 }
 
 #[test]

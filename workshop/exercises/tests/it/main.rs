@@ -7,6 +7,7 @@ mod bad_programs;
 mod causes;
 mod commands;
 mod javascript;
+mod loops;
 mod mutants;
 mod plan;
 mod starters;

@@ -28,7 +28,9 @@ impl Folder {
     pub(crate) fn with_python() -> Option<Self> {
         let folder = Self::with_python_starters()?;
         folder.write("shop.py", include_str!("../mutants/shop.py"));
-        folder.write("attempts.py", include_str!("../attempts.py"));
+        // Python compiles a script at each start, but a module only once.
+        folder.write("all_attempts.py", include_str!("../attempts.py"));
+        folder.write("attempts.py", "import all_attempts; all_attempts.main()");
         Some(folder)
     }
 
@@ -79,6 +81,8 @@ impl Folder {
         command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m").env_remove("LAB_LANG");
         // With this variable, Node loads its certificates at each start, which takes most of the time.
         command.env_remove("NODE_EXTRA_CA_CERTS");
+        // With this one, Python compiles `shop.py` at each start.
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         for argument in arguments.split_whitespace() {
             match argument {
                 "python3" => command.args([PYTHON.as_deref().unwrap(), "-S"]),

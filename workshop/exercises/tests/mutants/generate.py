@@ -2,6 +2,7 @@
 
 A mutant is a right program with a line dropped, two lines swapped or a value replaced. Of each kind of verdict, at
 most COUNT are chosen, and three times as many `subtle` ones: these are wrong, but right in the world of the task.
+The programs of loops.py are chosen separately, so that each run has some of them.
 """
 
 import random
@@ -10,6 +11,7 @@ import sys
 from itertools import combinations
 from pathlib import Path
 
+import loops
 import model
 from others import OTHERS
 
@@ -69,19 +71,31 @@ def kind(exercise, source):
     return "right"
 
 
+def choose(exercise, sources, limits):
+    """Yields sources with their verdicts, up to the limit for each kind. Exempt ones have no limit."""
+    for source in sources:
+        if not any(limits.values()):
+            return
+        verdict = kind(exercise, source)
+        if limits.get(verdict):
+            limits[verdict] -= 1
+            yield source, verdict
+        elif verdict and verdict.startswith("exempt"):
+            yield source, verdict
+
+
 def main(exercise, seed, count, solution):
     originals = [solution] + ["import shop" + other for other in OTHERS[exercise]]
     assert all(kind(exercise, source) == "right" for source in originals)
-    sources = sorted({mutant for source in originals for mutant in mutants(source)})
-    random.Random(seed).shuffle(sources)
-    kinds = []
-    for number, source in enumerate(sources):
-        verdict = kind(exercise, source)
-        kinds.append(verdict)
-        limit = 3 * count if verdict == "subtle" else count
-        if verdict and (kinds.count(verdict) <= limit or verdict.startswith("exempt")):
-            Path(f"mutant{number}.py").write_text(source)
-            print(f"mutant{number}.py", verdict)
+    changed = sorted({mutant for source in originals for mutant in mutants(source)})
+    limits = {"right": count, "wrong": count, "broken": count, "subtle": 3 * count}
+    # A right program with a loop needs the most runs.
+    loop_limits = {**limits, "right": count // 5}
+    for name, sources, most in [("mutant", changed, limits), ("loop", loops.programs(exercise), loop_limits)]:
+        random.Random(seed).shuffle(sources)
+        for number, (source, verdict) in enumerate(choose(exercise, sources, most)):
+            Path(f"{name}{number}.py").write_text(source)
+            print(f"{name}{number}.py", verdict)
 
 
 main(*map(int, sys.argv[1:4]), sys.argv[4])

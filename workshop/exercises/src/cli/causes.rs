@@ -1,0 +1,114 @@
+//! Names the cause of a failure where its table does not show it. For example, the table has keys only as numbers.
+
+use super::lang::{Lang, tr};
+use super::table::copy_name;
+use crate::judge::{Failure, FoundBy};
+use crate::model::call::{Call, Name, Reply};
+use crate::model::order::{Loss, Step};
+use crate::model::shop::Wrong;
+use crate::model::world::Copies;
+use crate::model::{BOTH, Who};
+
+pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
+    if failure.found_by == FoundBy::Clock {
+        return None;
+    }
+    let forgotten = failure.outputs.iter().any(|(_, output)| reports_missing_await(output)).then(|| {
+        tr!(
+            lang,
+            "An `await` is missing. The output below names the line.",
+            "Falta un `await`. La salida de abajo indica la línea."
+        )
+    });
+    forgotten
+        .or_else(|| several_tickets(failure, lang))
+        .or_else(|| random_lock(failure, lang))
+        .or_else(|| keys(failure, lang))
+}
+
+/// Looks for the message of `shop.mjs` in both languages, and for the warning of Python.
+pub(super) fn reports_missing_await(output: &str) -> bool {
+    ["this call needs \"await\"", "le falta \"await\"", "' was never awaited"]
+        .iter()
+        .any(|it| output.contains(it))
+}
+
+fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
+    let has_several = |who: Who, of: &str| {
+        let sold = steps_of(failure, who).map(|step| match step {
+            Step::Call(Call::Write { event, tickets, .. }, Reply::Done) if *event == of => *tickets,
+            _ => 0,
+        });
+        sold.sum::<i32>() > 1
+    };
+    let events = failure.world.goal.events();
+    let who = BOTH.into_iter().find(|&who| events.iter().any(|event| has_several(who, event)))?;
+    let buyer = copy_name(failure.world, lang, who);
+    Some(tr!(
+        lang,
+        "{buyer} bought more than once: each write that the shop accepts sells a ticket. Stop after the first \
+         accepted write for an event.",
+        "{buyer} compró más de una vez: cada escritura que la tienda acepta vende un boleto. Termina tras la \
+         primera escritura aceptada de un evento."
+    ))
+}
+
+fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
+    // A lock matters for a payment only if both copies pay for the same purchase.
+    if failure.world.goal.is_payment() && failure.world.copies != Copies::DoubleClick {
+        return None;
+    }
+    let calls = failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
+    calls.flat_map(Call::lock_names).any(|name| failure.random_names.contains(name)).then(|| {
+        tr!(
+            lang,
+            "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
+            "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
+        )
+    })
+}
+
+fn keys(failure: &Failure, lang: Lang) -> Option<String> {
+    Some(match failure.wrong {
+        Wrong::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
+            lang,
+            "A charge arrived without a key. If you meant to send one, check that it has a value, and that it is \
+             in the parameter `key` or the header `Idempotency-Key`.",
+            "Un cobro llegó sin clave. Si querías enviar una, comprueba que tiene un valor y que va en el \
+             parámetro `key` o en la cabecera `Idempotency-Key`."
+        ),
+        Wrong::ChargedTwice { .. } => tr!(
+            lang,
+            "The key has changed between the charges: it is made from the clock, or from another value that changes.",
+            "La clave cambió entre los cobros: se crea con el reloj, o con otro valor que cambia."
+        ),
+        Wrong::NotCharged { purchase } if arrived_keys(failure, purchase).is_empty() => tr!(
+            lang,
+            "No charge for this purchase has arrived at the shop.",
+            "Ningún cobro de esta compra llegó a la tienda."
+        ),
+        // A charge has arrived and had no effect, so the other purchase had used its key.
+        Wrong::NotCharged { .. } => tr!(
+            lang,
+            "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for both.",
+            "Las dos compras tienen la misma clave. Una constante, el nombre de la persona o el reloj pueden ser iguales en ambas."
+        ),
+        _ => return None,
+    })
+}
+
+/// Returns the key of each charge for this purchase that has reached the shop.
+fn arrived_keys(failure: &Failure, purchase: usize) -> Vec<Option<&Name>> {
+    let payers = BOTH.into_iter().filter(|&who| failure.world.purchase(who) == purchase);
+    let keys = payers.flat_map(|who| steps_of(failure, who)).filter_map(|step| match step {
+        Step::Call(Call::Charge { key }, _) | Step::Lost(Call::Charge { key }, Loss::Reply) => {
+            Some(key.as_ref())
+        }
+        _ => None,
+    });
+    keys.collect()
+}
+
+fn steps_of(failure: &Failure, who: Who) -> impl Iterator<Item = &Step> {
+    failure.steps.iter().filter(move |(by, _)| *by == who).map(|(_, step)| step)
+}

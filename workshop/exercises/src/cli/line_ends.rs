@@ -1,0 +1,45 @@
+//! Notices a script that was saved with the line ends of Windows (CRLF).
+//!
+//! A shell reads the CR as a part of the last word of each line. The errors that follow do not show this character.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use super::lang::{Lang, tr};
+use crate::program::Program;
+
+const READ_BYTES_MAX: u64 = 1 << 16;
+const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
+
+/// Says what to do if the command names such a script.
+pub(super) fn advice(program: &Program, lang: Lang) -> Option<String> {
+    let file = script_with_crlf(program)?;
+    Some(tr!(
+        lang,
+        "{file:?} has the line ends of Windows (CRLF), which break a script.\n\
+         Save it with LF line ends: most editors have this choice in their status bar.",
+        "{file:?} tiene finales de línea de Windows (CRLF), que estropean un script.\n\
+         Guárdalo con finales LF: casi todos los editores tienen esa opción en la barra de estado."
+    ))
+}
+
+fn script_with_crlf(program: &Program) -> Option<&Path> {
+    let words: Vec<_> = [&program.name].into_iter().chain(&program.args).map(Path::new).collect();
+    // Python and Node accept CRLF. So only a file that is started itself counts, or the first one after a shell.
+    let started = beginning(words[0]).filter(|text| !text.contains('\0'));
+    if started.is_some_and(|text| text.contains("\r\n")) {
+        return Some(words[0]);
+    }
+    let shell = words.iter().position(|word| SHELLS.iter().any(|shell| word.ends_with(shell)))?;
+    let (script, text) = words[shell + 1..].iter().find_map(|&word| Some((word, beginning(word)?)))?;
+    text.contains("\r\n").then_some(script)
+}
+
+fn beginning(path: &Path) -> Option<String> {
+    // Opening a pipe could wait for ever.
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    let mut bytes = Vec::new();
+    file.take(READ_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}

@@ -1,0 +1,96 @@
+//! Runs both copies at the same time, in an order that the search has not prepared.
+//!
+//! This costs two starts however long the order is, and both copies see the same clock.
+
+use super::runs::{blame, next_second};
+use super::{Error, Failure, FoundBy, Judge, failure};
+use crate::model::call::{Call, Next, Reply};
+use crate::model::order::{CALLS_MAX, Loss, Order, REPEATS_MAX};
+use crate::model::shop::Wrong;
+use crate::model::world::World;
+use crate::model::{BOTH, Who, other};
+use crate::program::{Problem, Running};
+
+/// Which copy makes the next call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    /// The copies alternate. Two loops that retry then have the same conflict in each turn.
+    InStep,
+    /// The copy that is ready first, so that a sleep of one does not move the other into the next second.
+    /// Where replies can be lost, the later charge is retried in the next second.
+    RealTime,
+}
+
+impl Judge<'_> {
+    /// Returns the failure that one order at this pace shows, if any.
+    pub(super) async fn run_together(&self, world: World, pace: Pace) -> Result<Option<Failure>, Error> {
+        let mut order = Order::new(world, self.exercise.faults);
+        let mut copies = self.start_both(&order).await?;
+        let (mut who, mut can_move) = (0, [true; 2]);
+        while can_move.contains(&true) && order.shop.wrong_now().is_none() {
+            if BOTH.into_iter().any(|who| self.is_beyond_the_bounds(&order, who)) {
+                return Ok(None);
+            }
+            let is_free = |who: Who| can_move[who] && !order.is_polling(who);
+            let next;
+            (who, next) = match &mut copies[..] {
+                [first, second] if pace == Pace::RealTime && BOTH.into_iter().all(is_free) => {
+                    tokio::select! {
+                        next = first.next() => (0, next),
+                        next = second.next() => (1, next),
+                    }
+                }
+                copies => (who, copies[who].next().await),
+            };
+            match async { serve(&mut copies[who], next?, &mut order, pace).await }.await {
+                Ok(Served::Moved) => can_move = BOTH.map(|who| !order.has_ended(who)),
+                Ok(Served::Waits) => can_move[who] = false,
+                // A client with a short timeout, or a long sleep before a retry, is not a wrong outcome.
+                Err(Problem::Disconnected) => return Ok(None),
+                Err(Problem::Silent) if order.is_polling(who) => return Ok(None),
+                Err(problem) => return Err(blame(&mut copies[who], &order, order.steps.len(), problem)),
+            }
+            if can_move[other(who)] {
+                who = other(who);
+            }
+        }
+        let have_ended = BOTH.into_iter().all(|who| order.has_ended(who));
+        let at_end = if have_ended { order.wrong_at_end() } else { Some(Wrong::Deadlock) };
+        let Some(wrong) = order.shop.wrong_now().or(at_end) else { return Ok(None) };
+        let found_by = if pace == Pace::InStep { FoundBy::InStep } else { FoundBy::Clock };
+        Ok(Some(failure(order, wrong, copies, found_by).await))
+    }
+
+    fn is_beyond_the_bounds(&self, order: &Order, who: Who) -> bool {
+        order.repeats(who) > REPEATS_MAX
+            || order.seen_by(who).count() > CALLS_MAX
+            || self.behaviour.next_in(order, who) == Some(&Next::Sleep)
+    }
+}
+
+enum Served {
+    Moved,
+    /// The lock that the copy wants is not free.
+    Waits,
+}
+
+/// Adds what a copy does next to the order, and answers it.
+async fn serve(copy: &mut Running, next: Next, order: &mut Order, pace: Pace) -> Result<Served, Problem> {
+    let who = copy.who;
+    let has_charged = BOTH.map(|who| order.seen_by(who).any(|(call, _)| matches!(call, Call::Charge { .. })));
+    let is_later_charge = has_charged[other(who)] && !has_charged[who];
+    match next {
+        Next::Call(call) if pace == Pace::RealTime && is_later_charge && order.can_lose(&call) => {
+            next_second().await;
+            order.lose(who, &call, Loss::Reply);
+            copy.answer(Reply::Timeout)?;
+        }
+        Next::Call(call) => match order.call(who, &call) {
+            Some(reply) => copy.answer(reply)?,
+            None => return Ok(Served::Waits),
+        },
+        _ if order.holds_locks(who) => order.end_as_step(who),
+        _ => order.end(who),
+    }
+    Ok(Served::Moved)
+}
