@@ -1,4 +1,4 @@
-//! The report of the audit: the answer to `GET /v1/audit/{event_id}`.
+//! The reports of the audit: the answers to `GET /v1/audit/{event_id}` and `GET /v1/audit`.
 
 use std::collections::BTreeMap;
 
@@ -75,6 +75,31 @@ pub struct AuditReport {
     /// I1 to I11, those that an audit can check.
     pub invariants: BTreeMap<String, Invariant>,
     pub verdict: Verdict,
+}
+
+/// The check of all records of the shop.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct ShopReport {
+    /// How many events were audited.
+    pub events: usize,
+    /// The events whose own audit fails; at most 1,000.
+    pub failed_events: Vec<EventId>,
+    /// One sentence for each record that breaks I12, such as a payment without a purchase; at most 1,000.
+    pub stray_records: Vec<String>,
+    /// The promises of all events together, and I12.
+    pub invariants: BTreeMap<String, Invariant>,
+    pub verdict: Verdict,
+}
+
+/// What the tables of one service refer to, for the audit of the whole shop. The ids are plain text, because one may be damaged.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct StoredIds {
+    /// The events that must exist.
+    pub event_ids: Vec<String>,
+    /// The purchases that must exist, and belong to an event.
+    pub purchase_ids: Vec<String>,
+    /// Each sentence names rows of this service that are wrong in a way that the audit of one event cannot see.
+    pub conflicts: Vec<String>,
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads what the four services have stored about an event. `domain/audit` judges it.
+//! Reads what the four services have stored about an event, or about all events. `domain/audit` judges it.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -8,33 +8,66 @@ use chrono::Utc;
 use serde::de::DeserializeOwned;
 use service_kit::peer::{Call, CallError};
 use service_kit::{Peer, Problem};
-use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::audit::{AuditReport, ShopReport, Verdict};
 use ticketing_types::billing::{BillingRecords, PaymentIds};
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 use ticketing_types::inventory::InventoryRecords;
 use ticketing_types::{EventId, PaymentId};
+use tokio::time::Instant;
 
-use crate::domain::audit::{Records, judge};
+use crate::domain::audit::{Records, ShopAudit, judge};
 use crate::upstream::Upstream;
 
 /// Ids in one lookup.
 const REFERENCES_MAX: usize = 1000;
 /// How long to retry a call.
 const RETRY_FOR: Duration = Duration::from_secs(3);
+/// After this time, the audit of the whole shop begins no further event.
+const SHOP_WITHIN: Duration = Duration::from_secs(300);
+
+/// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other lists name.
+pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
+    let (mut shop, deadline) = (ShopAudit::default(), Instant::now() + SHOP_WITHIN);
+    let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
+    for (name, peer) in
+        [("the ledger", gateway), ("billing", billing), ("checkout", checkout), ("inventory", inventory)]
+    {
+        let Some(list) = readable(call(peer.get("/v1/audit-ids")).await) else {
+            // The audit of each event would wait for this service again.
+            shop.add_gap(format!("{name} could not be read"));
+            return shop.judge();
+        };
+        shop.add_list(name, list);
+    }
+    for event_id in shop.event_ids() {
+        if Instant::now() >= deadline {
+            shop.add_gap(format!("not all events could be audited within {SHOP_WITHIN:?}"));
+            break;
+        }
+        // The only error is an event that does not exist, which I12 reports.
+        if let Ok((report, records)) = audit(services, &event_id).await {
+            shop.add_event(report, &records);
+        }
+    }
+    shop.judge()
+}
 
 /// Audits an event. What looks wrong may be a purchase that has changed meanwhile, so then the purchases are read again.
-pub(crate) async fn audit(services: &[Upstream; 4], event_id: &EventId) -> Result<AuditReport, Problem> {
+pub(crate) async fn audit(
+    services: &[Upstream; 4],
+    event_id: &EventId,
+) -> Result<(AuditReport, Records), Problem> {
     // Before the reading, so that nothing counts as late because the reading was slow.
     let now = Utc::now();
     let mut records = read(services, event_id).await?;
     let report = judge(event_id, &records, now);
     if report.verdict != Verdict::Fail {
-        return Ok(report);
+        return Ok((report, records));
     }
     let [checkout, ..] = services;
     records.read_again(purchases(&checkout.peer, event_id).await);
-    Ok(judge(event_id, &records, now))
+    Ok((judge(event_id, &records, now), records))
 }
 
 /// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read later.

@@ -12,6 +12,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use service_kit::{ApiJson, ApiPath, Problem};
+use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, PaymentIds, PaymentView, RefundPayment, RefundView,
 };
@@ -77,6 +78,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(void))
         .routes(routes!(refund))
         .routes(routes!(audit_records))
+        .routes(routes!(audit_ids))
 }
 
 /// Reserve money on a card. Safe to repeat: the client chooses the id.
@@ -222,6 +224,12 @@ async fn audit_records(
     check_count(&lookup.payment_ids)?;
     let records = state.payments.store.audit(&lookup.payment_ids).await.map_err(PaymentError::from)?;
     Ok(Json(records))
+}
+
+/// List the ids of all payments, for the audit of the whole shop.
+#[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
+async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
+    Ok(Json(state.payments.store.stored_ids().await.map_err(PaymentError::from)?))
 }
 
 fn check_count(payment_ids: &[PaymentId]) -> Result<(), Problem> {

@@ -4,8 +4,9 @@
 
 use std::collections::HashMap;
 
-use service_db::{Checked, with_snapshot};
+use service_db::{Checked, with_reader, with_snapshot};
 use sqlx::QueryBuilder;
+use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, PaymentDetails, PaymentRecord, RefundRecord,
 };
@@ -20,6 +21,11 @@ const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
         refunded_minor, version, claimed_until, created_at, (select f.owner from fence f where f.name = p.payment_id) as owner
     from payment p where true";
+/// Leaves out a payment that was voided before it was requested. It has no money, and its cart may name an unknown event.
+const PAYMENT_IDS: &str = "
+    select payment_id from payment where buyer is not null or captured_minor > 0
+    union select payment_id from refund
+    union select name from (select name from fence where owner is not null except select payment_id from payment) as deleted";
 
 #[derive(sqlx::FromRow)]
 struct PaymentRow {
@@ -37,6 +43,12 @@ struct RefundRow {
 }
 
 impl Store {
+    /// Returns the ids of all payments.
+    pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
+        let purchase_ids = with_reader!(self.db, c => sqlx::query_scalar(PAYMENT_IDS).fetch_all(c).await)?;
+        Ok(StoredIds { purchase_ids, ..StoredIds::default() })
+    }
+
     /// Returns every row of these payments.
     pub(crate) async fn audit(&self, payment_ids: &[PaymentId]) -> sqlx::Result<BillingRecords> {
         let (payment_rows, refund_rows): (Vec<Checked<PaymentRow>>, Vec<Checked<RefundRow>>) = with_snapshot!(self.db, c => {

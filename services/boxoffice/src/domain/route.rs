@@ -49,6 +49,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/locks/{*name}", Anyone),
     (Method::GET, "/v1/topology", Anyone),
     (Method::GET, "/v1/stream", Anyone),
+    (Method::GET, "/v1/audit", Presenter), // reads all four databases whole
     (Method::GET, "/v1/audit/{event_id}", Anyone),
     (Method::GET, "/v1/audit/{event_id}/statements", Anyone),
     (Method::GET, "/v1/rounds", Anyone),

@@ -1,4 +1,4 @@
-//! `GET /v1/audit/{event_id}`: reads the records of all services; `domain/audit` judges them.
+//! `GET /v1/audit/{event_id}` and `GET /v1/audit`: reads the records of all services; `domain/audit` judges them.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use axum::extract::State;
 use serde::Deserialize;
 use service_kit::{ApiPath, ApiQuery, Problem};
 use ticketing_types::EventId;
-use ticketing_types::audit::AuditReport;
+use ticketing_types::audit::{AuditReport, ShopReport, Verdict};
 use ticketing_types::id::shorten_uuids;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep_until};
@@ -47,16 +47,25 @@ pub(super) async fn show(
     ApiPath(event_id): ApiPath<EventId>,
     ApiQuery(AuditQuery { wait }): ApiQuery<AuditQuery>,
 ) -> Result<Json<AuditReport>, Problem> {
-    let deadline = Instant::now() + wait.unwrap_or_default().0;
-    let mut pause = PAUSE_MIN;
-    loop {
-        let report = audit(&state, &event_id).await?;
-        if is_complete(&report) || Instant::now() >= deadline || state.shutdown.is_cancelled() {
-            return Ok(Json(report));
-        }
-        sleep_until(deadline.min(Instant::now() + pause)).await;
-        pause = PAUSE_MAX.min(2 * pause);
-    }
+    repeat(&state, wait, || audit(&state, &event_id), is_complete).await.map(Json)
+}
+
+/// Audit the whole shop: every event, and the records that belong to no event, such as a payment without a purchase.
+#[utoipa::path(
+    get, path = "/v1/audit", tag = "audit", operation_id = "audit_shop", params(AuditQuery),
+    responses(
+        (status = 200, body = ShopReport, description = "The verdict; what is in progress or could not be read is `unknown`"),
+        (status = 503, description = "`too-many-audits`"),
+    )
+)]
+pub(super) async fn show_shop(
+    State(state): State<AppState>,
+    ApiQuery(AuditQuery { wait }): ApiQuery<AuditQuery>,
+) -> Result<Json<ShopReport>, Problem> {
+    let is_known = |report: &ShopReport| {
+        report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
+    };
+    repeat(&state, wait, || audit_shop(&state), is_known).await.map(Json)
 }
 
 /// Show the card statement of each buyer of an event, from the card processor's ledger.
@@ -80,13 +89,42 @@ pub(super) async fn statements(
     })
 }
 
+/// Repeats an audit until its report is final, or the time to wait is over.
+async fn repeat<R, F: Future<Output = Result<R, Problem>>>(
+    state: &AppState,
+    wait: Option<Wait>,
+    audit: impl Fn() -> F,
+    is_final: impl Fn(&R) -> bool,
+) -> Result<R, Problem> {
+    let deadline = Instant::now() + wait.unwrap_or_default().0;
+    let mut pause = PAUSE_MIN;
+    loop {
+        let report = audit().await?;
+        if is_final(&report) || Instant::now() >= deadline || state.shutdown.is_cancelled() {
+            return Ok(report);
+        }
+        sleep_until(deadline.min(Instant::now() + pause)).await;
+        pause = PAUSE_MAX.min(2 * pause);
+    }
+}
+
 /// Audits once. The turn ends with this function, so a client that waits does not block other audits.
 async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
     let _turn = turn(state).await?;
-    let mut report = records::audit(&state.services, event_id).await?;
+    let (mut report, _) = records::audit(&state.services, event_id).await?;
     for invariant in report.invariants.values_mut() {
         // Everyone may read this, and the id of a purchase is enough to cancel it.
         invariant.detail = shorten_uuids(&invariant.detail);
+    }
+    Ok(report)
+}
+
+async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
+    let _turn = turn(state).await?;
+    let mut report = records::audit_shop(&state.services).await;
+    let details = report.invariants.values_mut().map(|invariant| &mut invariant.detail);
+    for sentence in details.chain(&mut report.stray_records) {
+        *sentence = shorten_uuids(sentence);
     }
     Ok(report)
 }

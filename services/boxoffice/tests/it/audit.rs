@@ -96,6 +96,9 @@ async fn records_that_agree_pass() {
     assert_eq!((&report["sold"], &report["charged"]), (&json!(1), &json!(1)));
     assert_eq!(report["stale_tokens_rejected"], 2);
     assert_eq!(report["invariants"]["I2"]["detail"], "1 of 1 seat sold, all to finished purchases");
+
+    // Like the services of version 0.3, the stubs cannot list their ids.
+    assert_eq!(door.json("/v1/audit").await["verdict"], "unknown");
 }
 
 #[tokio::test]

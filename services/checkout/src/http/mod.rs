@@ -28,5 +28,6 @@ pub(crate) fn routes() -> OpenApiRouter<Checkout> {
         .routes(routes!(purchases::get))
         .routes(routes!(purchases::cancel))
         .routes(routes!(purchases::records))
+        .routes(routes!(purchases::audit_ids))
         .routes(routes!(section::row))
 }

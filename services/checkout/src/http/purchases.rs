@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::value::RawValue;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
+use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::{BuyTickets, CheckoutRecords, PurchaseList, PurchaseStatus, PurchaseView};
 use ticketing_types::{Buyer, CallContext, EventId, IdempotencyKey, PurchaseId};
 use tracing::Span;
@@ -144,4 +145,10 @@ pub(super) async fn records(
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<CheckoutRecords>, Problem> {
     Ok(Json(checkout.store.records(&event_id).await.map_err(CheckoutError::from)?))
+}
+
+/// List the purchases that got seats, and their events, for the audit of the whole shop.
+#[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
+pub(super) async fn audit_ids(State(checkout): State<Checkout>) -> Result<Json<StoredIds>, Problem> {
+    Ok(Json(checkout.store.stored_ids().await.map_err(CheckoutError::from)?))
 }

@@ -8,8 +8,9 @@ use std::collections::VecDeque;
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
 use serde::Deserialize;
-use service_db::{Checked, with_snapshot};
+use service_db::{Checked, Engine, with_reader, with_snapshot};
 use sqlx::FromRow;
+use ticketing_types::audit::StoredIds;
 use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
 };
@@ -21,15 +22,49 @@ use super::Store;
 use crate::domain::purchase::Purchase;
 use crate::domain::saga::State;
 
-/// `$2` is the line break between a buyer and a key.
-const PURCHASES: &str = "
-    select e.purchase_id, p.buyer, p.idempotency_key, p.fingerprint, p.items, p.card, p.strategy, p.charge_strategy,
-        p.payment_key, p.traceparent, p.status, p.reason, p.amount_minor, p.currency, p.saga, p.timings, p.cancel_requested,
-        p.answer_status, p.answer_body, p.claim_no, p.created_at, p.changed_at, f.owner as key_owner
-    from purchase_of_event e
-    left join purchase p on p.purchase_id = e.purchase_id
-    left join fence f on f.name = p.buyer || $2 || p.idempotency_key
-    where e.event_id = $1";
+/// Selects a [`Row`] of the purchase `p`. `$2` is the line break between a buyer and a key.
+macro_rules! select_row {
+    ($first_columns:literal, $($from:literal),+) => {
+        concat!(
+            "select ", $first_columns, ", p.buyer, p.idempotency_key, p.fingerprint, p.items, p.card, p.strategy,
+                p.charge_strategy, p.payment_key, p.traceparent, p.status, p.reason, p.amount_minor, p.currency, p.saga,
+                p.timings, p.cancel_requested, p.answer_status, p.answer_body, p.claim_no, p.created_at, p.changed_at,
+                (select f.owner from fence f where f.name = p.buyer || $2 || p.idempotency_key) as key_owner ",
+            $($from),+
+        )
+    };
+}
+
+/// The purchases that the table `purchase_of_event` lists for the event `$1`.
+const LISTED: &str = select_row!(
+    "e.purchase_id, true as is_listed",
+    "from purchase_of_event e left join purchase p on p.purchase_id = e.purchase_id where e.event_id = $1"
+);
+
+/// The other direction: the purchases whose cart has the event, and that are not listed. This reads all carts of the shop.
+/// Not `not exists`: with old statistics, PostgreSQL could read the whole list for each purchase.
+macro_rules! select_unlisted {
+    ($cart_has_event:literal) => {
+        select_row!(
+            "p.purchase_id, false as is_listed",
+            "from purchase p where ",
+            $cart_has_event,
+            " and (select 1 from purchase_of_event e where e.event_id = $1 and e.purchase_id = p.purchase_id) is null"
+        )
+    };
+}
+const UNLISTED_ON_POSTGRES: &str =
+    select_unlisted!("p.items @> (select jsonb_build_array(jsonb_build_object('event_id', $1)))");
+/// Searches the text, because SQLite's JSON functions would fail for all events if one cart were damaged.
+const UNLISTED_ON_SQLITE: &str =
+    select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
+
+/// A purchase gets its price when inventory holds its seats. Any other purchase may name an event that never existed.
+const PURCHASES_WITH_SEATS: &str =
+    "select purchase_id from purchase where amount_minor is not null or answer_status = 201";
+const EVENTS_WITH_SEATS: &str = "
+    select distinct e.event_id from purchase_of_event e
+    where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";
 
 /// Few, because the audit on SQLite took more processor time with a thousand. Not one, because taking a row can wake the
 /// database's thread.
@@ -40,7 +75,7 @@ const CHUNKS_AT_ONCE: usize = 2;
 /// The status of the answer to a sale.
 const SOLD: i64 = 201;
 
-/// A row of [`PURCHASES`].
+/// A purchase, with the columns that only the audit reads.
 #[derive(sqlx::FromRow)]
 struct Row {
     // A `Purchase` does not check these two texts, and the front door cannot read a record with a wrong one.
@@ -56,6 +91,7 @@ struct Row {
     currency: Option<Currency>,
     changed_at: Option<DateTime<Utc>>,
     key_owner: Option<String>,
+    is_listed: bool,
 }
 
 /// The stored answer of a rejected purchase.
@@ -67,18 +103,35 @@ struct Refusal {
 }
 
 impl Store {
+    /// Returns the purchases that got seats, and their events.
+    pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
+        let texts = |sql: &'static str| async move {
+            with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
+        };
+        Ok(StoredIds {
+            purchase_ids: texts(PURCHASES_WITH_SEATS).await?,
+            event_ids: texts(EVENTS_WITH_SEATS).await?,
+            conflicts: Vec::new(),
+        })
+    }
+
     /// Returns every purchase whose cart contains the event, the oldest first.
     pub async fn records(&self, event_id: &EventId) -> sqlx::Result<CheckoutRecords> {
         let mut decoding = VecDeque::new();
         let mut records = CheckoutRecords { purchases: Vec::new(), conflicts: Vec::new() };
-        // One statement needs no snapshot, but in one, PostgreSQL may plan for the size of this event.
+        let unlisted = match self.db.engine() {
+            Engine::Sqlite => UNLISTED_ON_SQLITE,
+            Engine::Postgres => UNLISTED_ON_POSTGRES,
+        };
         with_snapshot!(self.db, c => {
-            let mut chunks = sqlx::query(PURCHASES).bind(event_id).bind("\n").fetch(c).try_chunks(ROWS_AT_ONCE);
-            while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
-                // On other threads, so that purchases do not wait for the audit.
-                let event_id = event_id.clone();
-                decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
-                collect(&mut decoding, CHUNKS_AT_ONCE, &mut records).await?;
+            for sql in [LISTED, unlisted] {
+                let mut chunks = sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(ROWS_AT_ONCE);
+                while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
+                    // On other threads, so that purchases do not wait for the audit.
+                    let event_id = event_id.clone();
+                    decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
+                    collect(&mut decoding, CHUNKS_AT_ONCE, &mut records).await?;
+                }
             }
             Ok(())
         })?;
@@ -128,12 +181,19 @@ impl Row {
         let Purchase { order, saga, .. } = &self.purchase;
         let status = if saga.is_over() { saga.status() } else { PurchaseStatus::Pending };
         let amount = saga.amount();
-        if order.items.lines().iter().all(|line| line.event_id != *event_id) {
+        let is_in_cart =
+            |event_id: &EventId| order.items.lines().iter().any(|line| line.event_id == *event_id);
+        let was_bought = |ticket: &Ticket| status != PurchaseStatus::Rejected && is_in_cart(&ticket.event_id);
+        if !self.is_listed {
+            Some("has this event in its cart, but the table purchase_of_event does not list it")
+        } else if !is_in_cart(event_id) {
             Some("is listed for this event, but its cart does not have it")
         } else if !order.fits_fingerprint() {
             Some("has a fingerprint that is not that of its buyer, cart and card")
         } else if self.status != status || saga.state() == State::Busy {
             Some("has one status in its row, and another in its saga")
+        } else if !saga.tickets().iter().all(was_bought) {
+            Some("has a ticket that it has not bought")
         } else if status == PurchaseStatus::Pending {
             // A driver that gives up saves only the saga.
             None

@@ -1,4 +1,4 @@
-//! The routes of the card processor: five that move money, and two that read the ledger.
+//! The routes of the card processor: five that move money, and three that read the ledger.
 //!
 //! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns refusals into
 //! responses.
@@ -14,6 +14,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use service_kit::{ApiJson, ApiPath, Faults, Problem};
+use ticketing_types::audit::StoredIds;
 use ticketing_types::gateway::{
     Authorize, Capture, Captures, EntryKind, Ledger as LedgerView, LedgerEntry, LedgerLookup, Refund, Void,
 };
@@ -63,6 +64,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(void))
         .routes(routes!(refund))
         .routes(routes!(lookup))
+        .routes(routes!(audit_ids))
         .routes(routes!(lines))
 }
 
@@ -217,6 +219,12 @@ async fn lookup(
         return Err(Problem::invalid("/references", "up to 1000 references can be looked up at once"));
     }
     state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
+}
+
+/// List all references, for the audit of the whole shop.
+#[utoipa::path(get, path = "/v1/audit-ids", tag = "gateway", responses((status = 200, body = StoredIds)))]
+async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
+    state.ledger.store.stored_ids().await.map(Json).map_err(|error| service_db::problem(&error))
 }
 
 /// Return all ledger lines of a reference, oldest first.

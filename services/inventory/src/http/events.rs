@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use ticketing_types::EventId;
+use ticketing_types::audit::StoredIds;
 use ticketing_types::inventory::{CreateEvent, EventList, EventView, InventoryRecords};
 use utoipa::IntoParams;
 
@@ -121,4 +122,10 @@ pub(super) async fn records(
 ) -> Result<Json<InventoryRecords>, Problem> {
     let records = state.inventory.store.records(&id).await.map_err(InventoryError::from)?;
     Ok(Json(records.ok_or(InventoryError::EventNotFound(id))?))
+}
+
+/// List the ids of all events, for the audit of the whole shop.
+#[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
+pub(super) async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
+    Ok(Json(state.inventory.store.stored_ids().await.map_err(InventoryError::from)?))
 }

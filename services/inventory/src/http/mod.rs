@@ -39,6 +39,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(holds::confirm))
         .routes(routes!(holds::cancel))
         .routes(routes!(events::records))
+        .routes(routes!(events::audit_ids))
         .routes(routes!(section::row))
         .routes(routes!(section::strategies))
 }

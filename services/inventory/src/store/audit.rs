@@ -1,12 +1,13 @@
 //! What the audit reads about an event, and the comparison of inventory's own tables with each other.
 //!
-//! All queries see one moment, so their results fit together also during a sale.
+//! All queries about an event see one moment, so their results fit together also during a sale.
 
 use std::collections::HashSet;
 
 use chrono::{DateTime, Utc};
-use service_db::{Checked, with_snapshot};
+use service_db::{Checked, with_reader, with_snapshot};
 use sqlx::AssertSqlSafe;
+use ticketing_types::audit::StoredIds;
 use ticketing_types::inventory::{EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords};
 use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
 
@@ -32,6 +33,17 @@ const COUNTERS: &str = "
     select e.version, e.fencing_token, coalesce(r.refused, 0)
     from event e left join refused_token r on r.event_id = e.event_id where e.event_id = $1";
 
+const EVENT_IDS: &str = "
+    select event_id from event
+    union select event_id from hold_item union select event_id from ticket union select event_id from accepted_token";
+/// A hold without seats belongs to no event, and the two tickets with one id may be of different events.
+const CONFLICTS_OF_SHOP: &str = "
+    select 'the hold ' || hold_id || ' has no seat in the table hold_item'
+    from (select hold_id from hold where status <> 'closed' except select hold_id from hold_item) as without_seats
+    union all
+    select min(hold_id) || ' and ' || max(hold_id) || ' have a ticket with the same id'
+    from ticket group by ticket_id having count(*) > 1";
+
 /// A row of [`HOLDS`].
 #[derive(sqlx::FromRow)]
 struct HoldRow {
@@ -52,6 +64,18 @@ struct HoldRow {
 }
 
 impl Store {
+    /// Returns the events that any table names, and the conflicts that the audit of one event cannot see.
+    pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
+        let texts = |sql: &'static str| async move {
+            with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
+        };
+        Ok(StoredIds {
+            event_ids: texts(EVENT_IDS).await?,
+            purchase_ids: Vec::new(),
+            conflicts: texts(CONFLICTS_OF_SHOP).await?,
+        })
+    }
+
     /// Returns everything that is stored about an event.
     pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
         let mut conflicts = Vec::new();
@@ -83,7 +107,7 @@ impl Store {
 fn numbers_of_event() -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
         "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, resell_cancelled, available, held,
-            sold, returned, oversold,            availability, $2 as created_at from ({EVENT}) as damaged"
+            sold, returned, oversold, availability, $2 as created_at from ({EVENT}) as damaged"
     ))
 }
 

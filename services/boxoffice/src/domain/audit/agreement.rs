@@ -53,8 +53,10 @@ fn find_holds_without_purchase(view: &View<'_>, findings: &mut Findings) {
     {
         if *status == HoldStatus::Confirmed {
             findings.wrong(format!("inventory has tickets for {id}, but checkout has no such purchase"));
-        } else if *status != HoldStatus::Placed && !view.payments(id.as_str()).is_empty() {
+        } else if !view.payments(id.as_str()).is_empty() {
             findings.wrong(format!("billing has a payment for {id}, but checkout has no such purchase"));
+        } else if view.is_in_ledger(id.as_str()) {
+            findings.wrong(format!("the ledger has an entry for {id}, but checkout has no such purchase"));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! One function per promise, from I1 to I10; `agreement.rs` has I11. Each returns a verdict and a sentence with the numbers behind it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::PaymentStatus;
@@ -9,7 +9,7 @@ use ticketing_types::inventory::{HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
 use super::agreement::records_agree;
-use super::findings::name;
+use super::findings::{Findings, name};
 use super::records::{GRACE, View};
 
 /// Checks all promises that the records can prove.
@@ -73,9 +73,22 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
                 findings.wrong(format!("{buyer} has {seats} seats, but the limit per buyer is {limit}"));
             }
         }
+        find_shared_tickets(view, &mut findings);
         kept = format!("{sold} of {} sold, all to finished purchases", plural(capacity, "seat"));
     }
     findings.verdict(kept)
+}
+
+/// A finding does not name the ticket, because everyone may read it.
+fn find_shared_tickets(view: &View<'_>, findings: &mut Findings) {
+    let mut owners = HashMap::with_capacity(view.holds().len());
+    for hold in view.holds() {
+        for ticket_id in hold.details.iter().flat_map(|details| &details.ticket_ids) {
+            if let Some(other) = owners.insert(ticket_id, &hold.id) {
+                findings.wrong(format!("{other} and {} have a ticket with the same id", hold.id));
+            }
+        }
+    }
 }
 
 /// Counts the seats that each buyer holds, or has valid tickets for.

@@ -8,7 +8,7 @@
 //! | | what must be true | records |
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
-//! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to a finished purchase | inventory, checkout |
+//! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished purchase | inventory, checkout |
 //! | I3 | a completed purchase is charged its price once, any other not at all | checkout, processor |
 //! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, processor |
 //! | I5 | no more refunded than charged | processor, billing |
@@ -17,6 +17,7 @@
 //! | I8 | the fencing tokens of accepted writes never fall | inventory |
 //! | I10 | no buyer was refused a free seat | inventory, checkout |
 //! | I11 | the records of all services agree about each purchase | all four |
+//! | I12 | each sale, hold, payment and ledger entry belongs to an event; `shop.rs` checks it for the whole shop | all four |
 //!
 //! I9 (contention never causes a 5xx other than 503) leaves no records: the buyers of a round judge it.
 //!
@@ -30,6 +31,7 @@ mod agreement;
 mod findings;
 mod invariants;
 mod records;
+mod shop;
 mod statements;
 
 use std::collections::BTreeMap;
@@ -41,6 +43,7 @@ use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 
 pub(crate) use records::Records;
 use records::View;
+pub(crate) use shop::ShopAudit;
 pub(crate) use statements::{Statement, Statements};
 
 /// Judges one event.

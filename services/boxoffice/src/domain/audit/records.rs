@@ -134,6 +134,10 @@ impl<'a> View<'a> {
         self.ledger.get(purchase.id.as_str()).copied()
     }
 
+    pub(super) fn is_in_ledger(&self, id: &str) -> bool {
+        self.ledger.contains_key(id)
+    }
+
     /// Returns the number of tickets of a purchase; `None` if inventory could not be read.
     pub(super) fn tickets(&self, purchase: &PurchaseRecord) -> Option<i64> {
         self.records.inventory.as_ref()?;

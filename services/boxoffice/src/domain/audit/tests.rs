@@ -5,6 +5,7 @@ use chrono::TimeDelta;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use ticketing_types::ChargeStrategy;
+use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::inventory::HoldStatus;
 
@@ -278,6 +279,35 @@ fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
     assert_eq!(verdict(&records, "I11"), Verdict::Fail, "billing was never asked");
     all_mut(&mut records).2.payments.push(requested);
     assert_eq!(report(&records).verdict, Verdict::Pass);
+}
+
+#[test]
+fn a_hold_without_a_purchase_may_stand_but_may_not_be_paid() {
+    let mut records = honest(1, &[(1, End::Expired)]);
+    all_mut(&mut records).0.holds[0].status = HoldStatus::Placed;
+    all_mut(&mut records).1.purchases.clear();
+    assert!(report(&records).invariants["I11"].detail.starts_with("billing has a payment for p-0"));
+    all_mut(&mut records).2.payments.clear();
+    assert!(report(&records).invariants["I11"].detail.starts_with("the ledger has an entry for p-0"));
+    all_mut(&mut records).3.totals.clear();
+    assert_eq!(verdict(&records, "I11"), Verdict::Pass);
+}
+
+#[test]
+fn a_payment_is_stray_only_if_the_purchases_of_all_events_were_read() {
+    let shop_with = |payment: &str, records: Records| {
+        let mut shop = ShopAudit::default();
+        shop.add_list(
+            "billing",
+            StoredIds { purchase_ids: vec![payment.to_owned()], ..StoredIds::default() },
+        );
+        shop.add_event(report(&records), &records);
+        let report = shop.judge();
+        (report.invariants["I12"].verdict, report.stray_records.len())
+    };
+    assert_eq!(shop_with("p-1", small()), (Verdict::Pass, 0));
+    assert_eq!(shop_with("p-9", small()), (Verdict::Fail, 1));
+    assert_eq!(shop_with("p-1", Records { checkout: None, ..small() }), (Verdict::Unknown, 0));
 }
 
 /// The same cases in each run.

@@ -4,7 +4,8 @@
 
 use serde_json::Value;
 
-use super::tables::{Column, Table};
+use super::shop::Scope;
+use super::tables::{Column, Table, literal};
 
 /// A value that is one of these words becomes each of the others.
 const WORDS: [(&str, &[&str]); 10] = [
@@ -23,39 +24,63 @@ const WORDS: [(&str, &[&str]); 10] = [
     ("", &["true", "false"]),
 ];
 
+const UUID_LEN: usize = 36;
+
+/// These copies belong to none of the events that were sold. The audit of one of those must find every other edit.
+const COPIES_WITHOUT_EVENT: [&str; 5] = [
+    "event copied",
+    "hold copied",
+    "entry copied with new reference",
+    "purchase_of_event copied with new event_id",
+    "refund copied with new payment_id",
+];
+
 pub(super) struct Edit {
     /// For example `hold.status released → expired`, `event.version higher` or `entry void copied`.
     pub(super) name: String,
-    pub(super) sql: String,
-    /// The statement that undoes it. Without one, all tables must be restored.
+    /// Each with the service in whose database it runs.
+    pub(super) statements: Vec<(&'static str, String)>,
+    /// What undoes its only statement. Without it, all tables must be restored.
     pub(super) undo: Option<String>,
     /// The values of the row.
     pub(super) row: String,
-    /// The event that the edit creates.
-    pub(super) new_event: Option<String>,
+    /// Whether it writes an id of another row. A finding may then name the purchase of that row, too.
+    pub(super) is_borrowing: bool,
+    /// The audit that must find it.
+    pub(super) scope: Scope,
 }
 
 /// How a value is changed, and the new value.
 type Change = (String, Option<String>);
 
-pub(super) fn all(tables: &[Table]) -> Vec<Edit> {
+pub(super) fn all(service: &'static str, tables: &[Table]) -> Vec<Edit> {
     let mut edits = Vec::new();
     for table in tables {
         // Only a paused holder gives this table a row.
         assert!(!table.rows.is_empty() || table.name == "refused_token", "{} has no row to edit", table.name);
-        edits.extend((0..table.rows.len()).flat_map(|at| of_row(table, at)));
+        edits.extend((0..table.rows.len()).flat_map(|at| of_row(service, table, at)));
     }
     edits
 }
 
-fn of_row(table: &Table, at: usize) -> Vec<Edit> {
+fn of_row(service: &'static str, table: &Table, at: usize) -> Vec<Edit> {
     let (name, row) = (&table.name, &table.rows[at]);
     let cells = || table.columns.iter().zip(row);
-    let keys = cells().filter(|(column, _)| column.is_key);
-    let keys: Vec<_> = keys.map(|(column, value)| format!("{} = {}", column.name, literal(value))).collect();
+    let keys = table.keys_of(row);
     let this_row = keys.join(" and ");
     let text = row.iter().flatten().map(String::as_str).collect::<Vec<_>>().join(" ");
-    let edit = |name, sql| Edit { name, sql, undo: None, row: text.clone(), new_event: None };
+    let edit = |name: String, sql| Edit {
+        scope: if COPIES_WITHOUT_EVENT.iter().any(|copy| name.starts_with(copy)) {
+            Scope::Shop
+        } else {
+            Scope::Events
+        },
+        name,
+        statements: vec![(service, sql)],
+        undo: None,
+        row: text.clone(),
+        is_borrowing: false,
+    };
 
     let mut edits = vec![edit(format!("{name} deleted"), format!("delete from {name} where {this_row}"))];
 
@@ -75,9 +100,8 @@ fn of_row(table: &Table, at: usize) -> Vec<Edit> {
             "insert into {name} select {} from {name} where {this_row}",
             copied.collect::<Vec<_>>().join(", ")
         );
-        let copy =
-            edit(format!("{name} copied with new {} {}", key.name, kind.as_deref().unwrap_or_default()), sql);
-        edits.push(Edit { new_event: value.as_deref().filter(|_| name == "event").map(similar), ..copy });
+        let kind = kind.as_deref().unwrap_or_default();
+        edits.push(edit(format!("{name} copied with new {} {kind}", key.name), sql));
     }
 
     for (index, (column, value)) in cells().enumerate() {
@@ -85,11 +109,12 @@ fn of_row(table: &Table, at: usize) -> Vec<Edit> {
         // The value of the next row that has another one: valid, but at the wrong place.
         let mut others = table.rows.iter().cycle().skip(at).take(table.rows.len()).map(|row| &row[index]);
         let other = others.find(|other| other.is_some() && *other != value).cloned().flatten();
-        for (how, new) in changes(&place, column, value.as_deref(), other) {
+        for (how, new) in changes(&place, column, value.as_deref(), other.clone()) {
             let set =
                 |value| format!("update {name} set {} = {} where {this_row}", column.name, literal(value));
             let undo = (!column.is_key).then(|| set(value));
-            edits.push(Edit { undo, ..edit(format!("{place}{how}"), set(&new)) });
+            let is_borrowing = new == other && other.as_ref().is_some_and(|other| other.len() >= UUID_LEN);
+            edits.push(Edit { undo, is_borrowing, ..edit(format!("{place}{how}"), set(&new)) });
         }
     }
     edits
@@ -168,8 +193,4 @@ fn similar(text: &str) -> String {
 
 fn is_number(column: &Column) -> bool {
     column.sql_type.contains("int")
-}
-
-fn literal(value: &Option<String>) -> String {
-    value.as_ref().map_or("null".to_owned(), |text| format!("'{}'", text.replace('\'', "''")))
 }

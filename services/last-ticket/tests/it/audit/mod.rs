@@ -5,61 +5,48 @@
 //! | [`shop`] | a shop with one purchase of each kind, whose workers do not repair an edit |
 //! | [`tables`] | reads, edits and restores any table of a service |
 //! | [`edits`] | generates the edits of a row |
+//! | [`several`] | edits of several tables at once, and databases that are restored from a backup |
+//! | [`trial`] | makes edits, audits, and undoes them |
 //! | `harmless.txt` | the edits that the audit may pass, each with its reason |
 //! | [`steady`] | audits while buyers buy and cancel |
 
 mod edits;
+mod several;
 mod shop;
 mod steady;
 pub(crate) mod tables;
+mod trial;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use testkit::TestDb;
 use ticketing_types::audit::Verdict;
 
 use self::edits::Edit;
-use self::shop::QuietShop;
+use self::shop::{QuietShop, Scope};
+use self::trial::{Outcome, try_all};
 
 testkit::for_each_engine! {
     async fn each_edit_of_a_database_fails_the_audit_or_is_harmless(db: TestDb) {
         let (shop, harmless) = (QuietShop::after_sale(&db).await, harmless_edits());
-        let (mut failed, mut refused, mut passed) = (0, 0, BTreeMap::<_, usize>::new());
-        let (mut missed, mut unnamed) = (BTreeSet::new(), BTreeSet::new());
-        for service in ["checkout", "inventory", "billing", "gateway"] {
-            let mut database = shop.database(service).await;
-            for edit in chosen(edits::all(&database.tables), &harmless, &db) {
-                // A constraint protects the data as well as the audit does.
-                if !database.edit(&edit.sql).await {
-                    refused += 1;
-                    continue;
-                }
-                let (verdict, findings) = shop.verdict(edit.new_event.as_deref()).await;
-                match (verdict, harmless.iter().find(|rule| edit.name.starts_with(*rule))) {
-                    (Verdict::Fail, _) => {
-                        failed += 1;
-                        if !shop.is_named(&edit.row, &findings) {
-                            unnamed.insert(format!("{}: {findings}", edit.name));
-                        }
-                    }
-                    (Verdict::Pass, Some(rule)) => *passed.entry(rule).or_default() += 1,
-                    _ => _ = missed.insert(format!("{}: {verdict:?}", edit.name)),
-                }
-                match &edit.undo {
-                    Some(sql) => assert!(database.edit(sql).await, "{sql}"),
-                    None => database.restore().await,
-                }
-            }
-            assert_eq!(shop.verdict(None).await.0, Verdict::Pass, "{service} was not restored");
+        let rule_of = |name: &str| harmless.iter().find(|rule| name.starts_with(*rule));
+        let (mut databases, mut edits) = (shop.databases().await, Vec::new());
+        for (service, database) in &databases {
+            edits.extend(chosen(edits::all(service, &database.tables), &harmless, &db));
         }
-        println!("{failed} edits fail, {} are harmless, the database refuses {refused}", passed.values().sum::<usize>());
+        let Outcome { found, refused, passed, unclear } =
+            try_all(&shop, &mut databases, &edits, |name| rule_of(name).is_some()).await;
+        println!("{found} edits fail, {} are harmless, the database refuses {refused}", passed.len());
+
+        let missed: BTreeSet<_> = passed.iter().filter(|name| rule_of(name).is_none()).collect();
+        let used: BTreeSet<_> = passed.iter().filter_map(|name| rule_of(name)).collect();
         // Only all edits together show that a rule is not needed.
-        let unused: Vec<_> = harmless.iter().filter(|rule| thorough::enabled!() && !passed.contains_key(rule)).collect();
+        let unused: Vec<_> = harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
         assert!(
-            missed.is_empty() && unnamed.is_empty() && unused.is_empty(),
-            "the audit has missed: {missed:#?}\nit does not name the purchase: {unnamed:#?}\nnot needed as harmless: {unused:#?}"
+            missed.is_empty() && unclear.is_empty() && unused.is_empty(),
+            "the audit has missed: {missed:#?}\nit does not name the purchase: {unclear:#?}\nnot needed as harmless: {unused:#?}"
         );
-        assert!(failed > if thorough::enabled!() { 1000 } else { 10 }, "only {failed} edits were found");
+        assert!(found > if thorough::enabled!() { 1000 } else { 10 }, "only {found} edits were found");
         shop.stop().await;
     }
 
@@ -93,13 +80,13 @@ testkit::for_each_engine! {
         ] {
             let (id, mut database) = (&shop.purchases[buyer], shop.database(service).await);
             assert!(database.edit(&sql.replace("ID", &format!("'{id}'"))).await, "{sql}");
-            let (verdict, findings) = shop.verdict(None).await;
+            let (verdict, findings) = shop.verdict(Scope::Events).await;
             assert_eq!(verdict, Verdict::Fail, "{sql}");
             assert!(findings.contains(&format!("…{} {finding}", &id[30..])), "{sql}: {findings}");
             database.restore().await;
         }
         assert!(shop.database("inventory").await.edit("update event set max_per_buyer = 1").await);
-        let findings = shop.verdict(None).await.1;
+        let findings = shop.verdict(Scope::Events).await.1;
         assert!(findings.contains("completed has 2 seats, but the limit per buyer is 1"), "{findings}");
         shop.stop().await;
     }

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use guard::{ChargeArgs, GuardArgs};
 use reqwest::Method;
+use serde::Deserialize;
 use serde_json::json;
 use service_kit::args::defaults;
 use service_kit::{LockArgs, Running, ServiceArgs};
 use testkit::{Breakpoint, LockCluster, TestDb, eventually, wait_ready};
 use ticketing_types::HoldTtlMs;
-use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::audit::{Invariant, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::tables::Database;
@@ -19,7 +20,24 @@ use crate::support::door::{WITHIN, assert_kept, cart, on, send};
 use crate::support::{Door, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
-const EVENTS: [&str; 2] = ["gala", "ball"];
+pub(super) const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
+
+/// The database of each service.
+pub(super) type Databases = BTreeMap<&'static str, Database>;
+
+/// What is audited: the two events one after the other, or the whole shop.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Scope {
+    Events,
+    Shop,
+}
+
+/// What the reports of an event and of the shop have in common.
+#[derive(Deserialize)]
+struct Report {
+    verdict: Verdict,
+    invariants: BTreeMap<String, Invariant>,
+}
 
 pub(super) struct QuietShop<'a> {
     /// The id of each buyer's purchase. A buyer is named after how the purchase has ended.
@@ -58,12 +76,23 @@ impl<'a> QuietShop<'a> {
         Database::open(&self.db.url_for(service)).await
     }
 
-    /// Audits the events until one does not pass. Returns its verdict, and what it has found.
-    pub(super) async fn verdict(&self, new_event: Option<&str>) -> (Verdict, String) {
-        for event in EVENTS.into_iter().chain(new_event) {
-            let audit: AuditReport =
-                serde_json::from_value(self.door.get(&format!("/v1/audit/{event}")).await.is(200).body)
-                    .unwrap();
+    /// Opens all databases. Each can be restored to this moment.
+    pub(super) async fn databases(&self) -> Databases {
+        let mut databases = Databases::new();
+        for service in SERVICES {
+            databases.insert(service, self.database(service).await);
+        }
+        databases
+    }
+
+    /// Returns the verdict of the first audit that does not pass, and what it has found.
+    pub(super) async fn verdict(&self, scope: Scope) -> (Verdict, String) {
+        let paths: &[&str] = match scope {
+            Scope::Events => &["/v1/audit/gala", "/v1/audit/ball"],
+            Scope::Shop => &["/v1/audit"],
+        };
+        for path in paths {
+            let audit: Report = serde_json::from_value(self.door.get(path).await.is(200).body).unwrap();
             if audit.verdict != Verdict::Pass {
                 let found = audit.invariants.values().filter(|invariant| invariant.verdict == audit.verdict);
                 return (
@@ -75,11 +104,10 @@ impl<'a> QuietShop<'a> {
         (Verdict::Pass, String::new())
     }
 
-    /// Whether the findings name a purchase that the row belongs to, if there is one. An edit may have changed the last
-    /// character of its id.
-    pub(super) fn is_named(&self, row: &str, findings: &str) -> bool {
-        let owner = self.purchases.values().find(|id| row.contains(*id));
-        owner.is_none_or(|id| findings.contains(&id[30..35]))
+    /// Returns how a finding names the purchase that the row belongs to, if there is one. This leaves out the last character of
+    /// its id, which an edit may have changed.
+    pub(super) fn owner_of(&self, row: &str) -> Option<&str> {
+        self.purchases.values().find(|id| row.contains(*id)).map(|id| &id[30..35])
     }
 
     pub(super) async fn stop(self) {
@@ -148,7 +176,13 @@ impl<'a> QuietShop<'a> {
     }
 
     /// Buys, and waits until no driver works on the purchase.
-    async fn buy(&mut self, buyer: &'static str, card: &str, items: &[(&str, u32)], fault: Option<&str>) {
+    pub(super) async fn buy(
+        &mut self,
+        buyer: &'static str,
+        card: &str,
+        items: &[(&str, u32)],
+        fault: Option<&str>,
+    ) {
         let items: Vec<_> =
             items.iter().map(|(event, seats)| json!({"event_id": event, "quantity": seats})).collect();
         let request = self.door.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
@@ -171,7 +205,7 @@ impl<'a> QuietShop<'a> {
         request.await.unwrap();
     }
 
-    async fn cancel(&self, buyer: &str, status: &str) {
+    pub(super) async fn cancel(&self, buyer: &str, status: &str) {
         let path = format!("/v1/purchases/{}/cancel", self.purchases[buyer]);
         send(self.door.request(Method::POST, &path)).await;
         self.wait_for(buyer, &format!("status = '{status}'")).await;

@@ -1,6 +1,6 @@
 //! Audits while buyers buy and cancel. The services are read one after the other, so their records are of different moments.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -8,18 +8,20 @@ use reqwest::Method;
 use serde_json::json;
 use testkit::TestDb;
 use ticketing_types::EventId;
-use ticketing_types::audit::Verdict;
 use tokio::sync::Notify;
 
 use crate::support::door::{assert_kept, send};
 use crate::support::{AllInOne, Door};
 
 const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
+/// An audit reads all purchases of its event, but only those in progress matter here. So the sale moves on to a new event.
+const AUDITS_PER_EVENT: usize = 10;
 
 testkit::for_each_engine! {
     async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
         let suite = AllInOne::in_database(db).await;
         let (door, gala) = (&suite.door, suite.door.event("gala", 10_000).await);
+        let on_sale = RefCell::new(gala.clone());
         // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
         let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
         // The audits count only after one ticket was kept and another was cancelled.
@@ -27,7 +29,8 @@ testkit::for_each_engine! {
         let buyer = async |name: &str, cards: &[&str]| {
             for (number, card) in cards.iter().cycle().enumerate().take_while(|_| audits_left.get() > 0) {
                 audit_begins.notified().await;
-                let Some(id) = buy(door, &gala, &format!("{name}-{number}"), card).await else { continue };
+                let event = on_sale.borrow().clone();
+                let Some(id) = buy(door, &event, &format!("{name}-{number}"), card).await else { continue };
                 if number % 2 == 0 && audits_left.get() > 0 {
                     audit_begins.notified().await;
                     send(door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
@@ -41,8 +44,15 @@ testkit::for_each_engine! {
             while audits_left.get() > 0 {
                 audits_left.set(audits_left.get() - usize::from(has_kept.get() && has_cancelled.get()));
                 audit_begins.notify_waiters();
-                let audit = door.shop.audit(&gala).await.unwrap();
-                assert_ne!(audit.verdict, Verdict::Fail, "{audit:#?}");
+                // The first event is audited as a part of the whole shop.
+                let event = on_sale.borrow().clone();
+                let path = if event == gala { "/v1/audit".to_owned() } else { format!("/v1/audit/{event}") };
+                let audit = door.get(&path).await.is(200).body;
+                assert!(audit["verdict"] == "pass" || audit["verdict"] == "unknown", "{audit:#}");
+                let done = AUDITS - audits_left.get();
+                if (1..AUDITS).contains(&done) && done.is_multiple_of(AUDITS_PER_EVENT) {
+                    on_sale.replace(door.event(&format!("gala-{done}"), 10_000).await);
+                }
             }
         };
         let buyers = join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
@@ -51,7 +61,10 @@ testkit::for_each_engine! {
         let audit = door.at_rest(&gala, Duration::from_secs(60)).await;
         assert_kept(&audit);
         assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
-        println!("{AUDITS} audits during {:?}", audit.purchases);
+
+        // A cart may name an event that does not exist. Its purchase is stored, and is no stray record.
+        assert_eq!(buy(door, &EventId::parse("unknown").unwrap(), "cat", "card_ok").await, None);
+        door.assert_shop_passes().await;
         suite.stop().await;
     }
 }

@@ -9,6 +9,14 @@ pub(super) struct Table {
     pub(super) rows: Vec<Vec<Option<String>>>,
 }
 
+impl Table {
+    /// Returns a condition for each column of the row's primary key.
+    pub(super) fn keys_of(&self, row: &[Option<String>]) -> Vec<String> {
+        let keys = self.columns.iter().zip(row).filter(|(column, _)| column.is_key);
+        keys.map(|(column, value)| format!("{} = {}", column.name, literal(value))).collect()
+    }
+}
+
 pub(super) struct Column {
     pub(super) name: String,
     /// Whether it is a part of the primary key.
@@ -136,4 +144,8 @@ impl Connection {
             }
         }
     }
+}
+
+pub(super) fn literal(value: &Option<String>) -> String {
+    value.as_ref().map_or("null".to_owned(), |text| format!("'{}'", text.replace('\'', "''")))
 }

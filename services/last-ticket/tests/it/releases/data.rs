@@ -62,6 +62,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: SuiteConfig) {
         // The audit also checks that the new fencing token is not below the stored ones.
         assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), WITHIN).await);
     }
+    door.assert_shop_passes().await;
     suite.stop().await.unwrap();
 }
 

@@ -136,6 +136,12 @@ impl Door {
         rest.unwrap_or_else(|_| panic!("{event} still had open purchases after {within:?}: {last:#?}"))
     }
 
+    /// Waits until the audit of the whole shop has a verdict, which must be `pass`.
+    pub(crate) async fn assert_shop_passes(&self) {
+        let audit = self.get("/v1/audit?wait=1m").await.is(200).body;
+        assert_eq!(audit["verdict"], "pass", "{audit:#}");
+    }
+
     /// Fails if something of this event was held, sold or charged.
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
         let audit = self.at_rest(event, WITHIN).await;

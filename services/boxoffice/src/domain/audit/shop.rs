@@ -1,0 +1,124 @@
+//! The audit of the whole shop: the audits of all events together, and I12.
+//!
+//! The audit of an event goes from its purchases to their money. A payment does not name its event, so a payment whose purchase
+//! is lost is in no such audit. I12 checks the other direction: each service lists the ids in its tables, and the audit of some
+//! event must have seen each of them. A record that none has seen is a *stray record*.
+//!
+//! This is right during a sale, too, if the lists are read before the events. A purchase is saved before its seats are held and
+//! its card is charged, and is never deleted after that.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use ticketing_types::audit::{AuditReport, ShopReport, StoredIds, Verdict};
+use ticketing_types::{EventId, plural};
+
+use super::findings::Findings;
+use super::records::Records;
+
+/// How many failed events, and how many stray records, a report lists.
+const LISTED_MAX: usize = 1000;
+
+/// Collects the lists of the services, and then the audits of the events.
+#[derive(Default)]
+pub(crate) struct ShopAudit {
+    lists: Vec<(&'static str, StoredIds)>,
+    reports: Vec<AuditReport>,
+    /// The purchases that the audits of the events have seen.
+    seen: HashSet<String>,
+    /// Why the audit is incomplete.
+    gaps: BTreeSet<String>,
+}
+
+impl ShopAudit {
+    pub(crate) fn add_list(&mut self, service: &'static str, list: StoredIds) {
+        self.lists.push((service, list));
+    }
+
+    /// Returns the events that any list names.
+    pub(crate) fn event_ids(&self) -> BTreeSet<EventId> {
+        let ids = self.lists.iter().flat_map(|(_, list)| &list.event_ids);
+        ids.filter_map(|id| EventId::parse(id).ok()).collect()
+    }
+
+    /// Takes the audit of an event, and the records that it has judged.
+    pub(crate) fn add_event(&mut self, report: AuditReport, records: &Records) {
+        match &records.checkout {
+            Some(checkout) => {
+                self.seen.extend(checkout.purchases.iter().map(|purchase| purchase.id.to_string()))
+            }
+            None => self.add_gap("checkout could not be read".to_owned()),
+        }
+        self.reports.push(report);
+    }
+
+    /// Notes that something was not read. Then no promise can pass.
+    pub(crate) fn add_gap(&mut self, why: String) {
+        self.gaps.insert(why);
+    }
+
+    pub(crate) fn judge(&self) -> ShopReport {
+        let mut stray_records = self.stray_records();
+        let mut findings = self.check();
+        stray_records.iter().for_each(|what| findings.wrong(what.clone()));
+        stray_records.truncate(LISTED_MAX);
+
+        let kept = "each sale, hold, payment and ledger entry belongs to an event";
+        let mut invariants = BTreeMap::from([("I12".to_owned(), findings.verdict(kept.to_owned()))]);
+        let events = self.reports.len();
+        for (name, findings) in self.findings_of_events() {
+            invariants
+                .insert(name.to_owned(), findings.verdict(format!("kept in {}", plural(events, "event"))));
+        }
+        let failed = self.reports.iter().filter(|report| report.verdict == Verdict::Fail);
+        ShopReport {
+            events,
+            failed_events: failed.take(LISTED_MAX).map(|report| report.event_id.clone()).collect(),
+            stray_records,
+            verdict: Verdict::all(invariants.values().map(|invariant| invariant.verdict)),
+            invariants,
+        }
+    }
+
+    /// Starts a check that needs all records.
+    fn check(&self) -> Findings {
+        let mut findings = Findings::default();
+        self.gaps.iter().for_each(|why| findings.open(why.clone()));
+        findings
+    }
+
+    /// Returns for each promise what the audits of the events have found.
+    fn findings_of_events(&self) -> BTreeMap<&str, Findings> {
+        let mut by_promise = BTreeMap::new();
+        for report in &self.reports {
+            for (name, invariant) in &report.invariants {
+                let findings = by_promise.entry(name.as_str()).or_insert_with(|| self.check());
+                let what = || format!("event {}: {}", report.event_id, invariant.detail);
+                match invariant.verdict {
+                    Verdict::Pass => {}
+                    Verdict::Unknown => findings.open(what()),
+                    Verdict::Fail => findings.wrong(what()),
+                }
+            }
+        }
+        by_promise
+    }
+
+    fn stray_records(&self) -> Vec<String> {
+        let audited: HashSet<_> = self.reports.iter().map(|report| report.event_id.as_str()).collect();
+        let mut found = Vec::new();
+        for (service, list) in &self.lists {
+            found.extend(list.conflicts.iter().map(|what| format!("in {service}, {what}")));
+            // What was not seen may belong to an event that was not read.
+            if !self.gaps.is_empty() {
+                continue;
+            }
+            for id in list.purchase_ids.iter().filter(|id| !self.seen.contains(*id)) {
+                found.push(format!("{service} has records of {id}, but no event has such a purchase"));
+            }
+            for id in list.event_ids.iter().filter(|id| !audited.contains(id.as_str())) {
+                found.push(format!("{service} has records of the event {id}, which does not exist"));
+            }
+        }
+        found
+    }
+}
