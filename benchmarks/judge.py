@@ -27,6 +27,12 @@ def measure(command: list[str], status: int, runs: int) -> tuple[list[float], bo
     return seconds, all((run.returncode, run.stdout) == (status, results[0].stdout) for run in results)
 
 
+def processor_seconds() -> float:
+    """Returns the processor time of all children that have ended, with that of their own children."""
+    times = os.times()
+    return times.children_user + times.children_system
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the path of last-ticket")
@@ -40,15 +46,17 @@ def main() -> int:
         parser.error("--runs must be at least 1")
 
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    print(f"| program | median | slowest | {args.runs} runs |\n|---|---:|---:|---|")
+    print(f"| program | median | slowest | mean processor time | {args.runs} runs |\n|---|---:|---:|---:|---|")
     all_good = True
     for file in sorted(PROGRAMS.glob("0*.py"), key=lambda file: file.stem):
         status, limit = (0, 10) if file.stem.endswith("solution") else (1, 3)
         command = [args.program, "exercise", file.name[:2], "--", *shlex.split(args.python), str(file)]
+        before = processor_seconds()
         seconds, is_right = measure(command, status, args.runs)
+        times = [statistics.median(seconds), max(seconds), (processor_seconds() - before) / args.runs]
         is_quick = args.busy or max(seconds) <= limit
         result = ("the same" if is_right else "WRONG OR DIFFERENT") + ("" if is_quick else ", TOO SLOW")
-        print(f"| {file.stem} | {statistics.median(seconds):.2f} s | {max(seconds):.2f} s | {result} |", flush=True)
+        print(f"| {file.stem}", *(f"{it:.2f} s" for it in times), f"{result} |", sep=" | ", flush=True)
         all_good &= is_right and is_quick
     return 0 if all_good else 1
 

@@ -316,8 +316,8 @@ def polls_until_a_deadline():
     has_waited = f"waited-{shop.BUYER}"
     now, turn = 0, 2 if posix.access(has_waited, posix.F_OK) else 1
     while now < 6:
-        if shop.try_lock("gala"):
-            sell()
+        if shop.try_lock(shop.PURCHASE):
+            pay()
             return
         now += turn
     open(has_waited, "w").close()

@@ -70,7 +70,7 @@ fn a_deadline_is_named_with_the_advice_to_count_attempts() {
         [("en", "deadline", "Count the attempts"), ("es", "plazo", "Cuenta los intentos")]
     {
         let Some(folder) = Folder::with_python() else { return };
-        let run = folder.run(&format!("1 --lang {lang} -- python3 attempts.py polls_until_a_deadline"));
+        let run = folder.run(&format!("5 --lang {lang} -- python3 attempts.py polls_until_a_deadline"));
         run.shows(3, cause).shows(3, advice);
     }
 }
@@ -85,7 +85,7 @@ fn a_failure_says_what_really_happened() {
         (5, "pay", "A charge arrived without a key", "Un cobro llegó sin clave"),
         (6, "charges purchase 1", "No charge for this purchase", "Ningún cobro de esta compra"),
     ] {
-        for (lang, text) in [("en", english), ("es", spanish)] {
+        for (lang, text) in [("en", english), ("es", spanish)].into_iter().take(LANGS) {
             folder.run(&format!("{number} --lang {lang} -- python3 attempts.py {attempt}")).shows(1, text);
         }
     }

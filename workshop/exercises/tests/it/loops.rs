@@ -8,7 +8,8 @@ const NOT_ALL_TRIED: &str = "but not all orders were tried";
 #[test]
 fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     let Some(folder) = Folder::with_python() else { return };
-    let tries: &[u32] = if thorough::enabled!() { &[2, 3, 5] } else { &[2] };
+    // The generated programs of `mutants` include three tries.
+    let tries: &[u32] = if thorough::enabled!() { &[2, 5] } else { &[2] };
     for tries in tries {
         folder
             .run(&format!("7 -- python3 attempts.py releases_and_retries {tries}"))

@@ -73,6 +73,9 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     let build = |target| {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["build", "--offline", "--target-dir", target]).env("RUSTFLAGS", "-Dwarnings");
+        // Each program is built once and never debugged.
+        cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "0");
+        cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
         Run::of(cargo.current_dir(folder.path("."))).shows(0, "");
     };
     build("starters");

@@ -141,8 +141,13 @@ pub(crate) fn python() -> Command {
     Command::new(PYTHON.as_deref().unwrap())
 }
 
-/// The interpreter itself: the wrapper of a version manager would take most of the time.
+/// The interpreter itself: the wrapper of a version manager would take most of the time. That of a Linux distribution
+/// comes first, because it is optimised and starts faster than one that a version manager has compiled.
 static PYTHON: LazyLock<Option<String>> = LazyLock::new(|| {
-    let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
+    let code = "import sys; assert sys.version_info >= (3, 8); print(sys.executable)";
+    let of_the_system = cfg!(target_os = "linux").then_some("/usr/bin/python3");
+    of_the_system.into_iter().chain(["python3"]).find_map(|python| {
+        let output = Command::new(python).args(["-c", code]).output().ok()?;
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
+    })
 });

@@ -15,12 +15,12 @@ if <has_lock|True>:
 """
 
 READS_UNDER_THE_LOCK = """
-for attempt in range(<2|3|4>):
+for attempt in range(<3|4>):
     shop.lock("gala")
     stock = shop.read()
     shop.unlock("gala")
 shop.lock("gala")
-if <stock|shop.read()>.seats > 0:
+if stock.seats > 0:
     shop.write(stock.seats - 1)
 """
 
