@@ -4,11 +4,8 @@
 //! on PostgreSQL. So [`for_each_engine!`] runs a test on both. If PostgreSQL is not installed, the test
 //! prints SKIPPED and passes. If the variable `CI` is set, it fails.
 
-use std::time::Duration;
-
 use sqlx::{AssertSqlSafe, Connection as _};
 
-use crate::eventually;
 use crate::server::Database;
 use crate::skip::skip;
 
@@ -37,19 +34,6 @@ impl TestDb {
         self.on_server().restart_server();
     }
 
-    /// Replaces the server with a standby that `pg_basebackup` has made, on the same port. `select pg_promote()` ends
-    /// that. For [`own_postgres`] only.
-    pub async fn become_standby(&self) {
-        self.on_server().prepare_standby().expect("a copy of the server");
-        self.restart();
-        eventually(Duration::from_secs(60), "the standby", async || {
-            let mut admin = self.on_server().admin().await.ok()?;
-            let is_standby = sqlx::query_scalar::<_, bool>("select pg_is_in_recovery()");
-            is_standby.fetch_one(&mut admin).await.ok()?.then_some(())
-        })
-        .await;
-    }
-
     /// Runs statements as the administrator, in the database `postgres`. `{db}` is the name of this database.
     pub async fn administer(&self, statements: &[&str]) {
         let mut admin = self.on_server().admin().await.expect("a connection");
@@ -74,7 +58,7 @@ impl TestDb {
         self.administer(&[&end]).await;
     }
 
-    fn on_server(&self) -> &Database {
+    pub(crate) fn on_server(&self) -> &Database {
         let Keep::Postgres { database } = &self.keep else { panic!("SQLite has no server") };
         database
     }

@@ -29,6 +29,7 @@ mod lock_server;
 mod outputs;
 mod plans;
 mod program;
+mod replication;
 mod sample;
 mod server;
 mod skip;

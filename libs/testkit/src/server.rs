@@ -12,6 +12,7 @@ use std::{
     os::unix::{fs::MetadataExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -65,14 +66,17 @@ impl Database {
         input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
     }
 
-    /// Copies the server with `pg_basebackup`. The next restart starts the copy, as a standby.
-    pub(crate) fn prepare_standby(&self) -> anyhow::Result<()> {
+    /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a standby.
+    pub(crate) fn prepare_standby(&self, primary: Option<&Self>) -> anyhow::Result<()> {
         let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
         let copy = server.dir.path().join("standby");
         let mut backup = Command::new(newest_bin()?.join("pg_basebackup"));
-        backup.args(["--checkpoint=fast", "--no-sync", "--dbname", &server.url, "--pgdata"]).arg(&copy);
-        let made = as_user(&mut backup, server_user()?).current_dir("/").output()?;
-        ensure!(made.status.success(), "pg_basebackup failed: {}", String::from_utf8_lossy(&made.stderr));
+        backup.args(primary.map(|_| "--write-recovery-conf"));
+        let source = server_of(&primary.unwrap_or(self).url);
+        backup
+            .args(["--checkpoint=fast", "--no-sync", "--no-manifest", "--dbname", source, "--pgdata"])
+            .arg(&copy);
+        run_as(&mut backup, server_user()?)?;
         Ok(std::fs::write(copy.join("standby.signal"), "")?)
     }
 
@@ -142,7 +146,7 @@ struct OwnServer {
     url: String,
     watcher: Child,
     /// Each line restarts the server. The end of the input stops it.
-    input: std::sync::Mutex<Option<ChildStdin>>,
+    input: Mutex<Option<ChildStdin>>,
     dir: tempfile::TempDir,
 }
 
@@ -155,15 +159,11 @@ impl OwnServer {
             std::os::unix::fs::chown(dir.path(), Some(user.uid), Some(user.gid))?;
         }
         let data = dir.path().join("data");
-        let mut initdb = Command::new(bin.join("initdb"));
-        initdb.args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-locale", "--no-sync"]);
-        initdb.arg("--pgdata").arg(&data);
-        let made = as_user(&mut initdb, user).current_dir("/").output().context("cannot run initdb")?;
-        ensure!(made.status.success(), "initdb failed: {}", String::from_utf8_lossy(&made.stderr));
+        create_data(&bin, dir.path(), user)?;
 
         let port = free_ports(1)[0];
         let mut watcher = spawn_watched(&bin, &data, dir.path(), port, user)?;
-        let input = std::sync::Mutex::new(watcher.stdin.take());
+        let input = Mutex::new(watcher.stdin.take());
         // From here on, dropping `server` stops it, also if it does not become ready.
         let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
         let admin_url = format!("{}/postgres", server.url);
@@ -180,6 +180,34 @@ impl Drop for OwnServer {
         drop(self.input.get_mut().expect("no test panics in here").take()); // closes the pipe, so that the shell stops the server
         let _ = self.watcher.wait();
     }
+}
+
+/// Creates the folder `data` of a new server in `dir`. Only the first call runs `initdb`, because a copy is much cheaper.
+fn create_data(bin: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()> {
+    // In memory, because nothing would delete a file at the end of the process.
+    static ARCHIVE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+    let mut archive = ARCHIVE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut tar = Command::new("tar");
+    tar.arg("-C").arg(dir);
+    if archive.is_empty() {
+        let mut initdb = Command::new(bin.join("initdb"));
+        initdb.args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-locale", "--no-sync"]);
+        run_as(initdb.arg("--pgdata").arg(dir.join("data")), user)?;
+        *archive = run_as(tar.args(["-cf", "-", "data"]), user)?;
+    } else {
+        let mut tar = as_user(tar.args(["-xf", "-"]), user).current_dir("/").stdin(Stdio::piped()).spawn()?;
+        tar.stdin.take().context("stdin is a pipe")?.write_all(&archive)?;
+        ensure!(tar.wait()?.success(), "tar cannot copy the data of a new server");
+    }
+    Ok(())
+}
+
+/// Runs a program to its end, and returns its output.
+fn run_as(command: &mut Command, user: Option<User>) -> anyhow::Result<Vec<u8>> {
+    let output = as_user(command, user).current_dir("/").output();
+    let output = output.with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(output.stdout)
 }
 
 /// Starts the server with a shell that restarts it for each line in the pipe, and stops it when the pipe closes.
