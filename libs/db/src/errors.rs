@@ -85,6 +85,11 @@ pub(crate) fn timed_out(what: &str) -> sqlx::Error {
     io::Error::new(io::ErrorKind::TimedOut, what).into()
 }
 
+/// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a current one.
+pub fn out_of_date() -> sqlx::Error {
+    io::Error::other("the answer came from a server that is no longer the primary").into()
+}
+
 /// The error of a database that does not accept writes, if no statement has reported that.
 pub(crate) fn cannot_write(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> sqlx::Error {
     io::Error::new(io::ErrorKind::ReadOnlyFilesystem, why).into()

@@ -45,6 +45,7 @@
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
+mod agreement;
 mod batch;
 mod checked;
 mod codes;
@@ -55,16 +56,18 @@ mod macros;
 mod migrate;
 mod pool;
 mod postgres;
+mod primary;
 mod sqlite;
 mod tx;
 mod work;
 mod writer;
 
+pub use agreement::{Agreement, Proposal};
 pub use batch::Batch;
 pub use checked::{Checked, Unreadable};
 pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine};
-pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, problem};
+pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, out_of_date, problem};
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;
 pub use sqlite::sqlite_url;

@@ -6,6 +6,8 @@
 //! A server or a proxy can close a connection that is idle. So one that was idle gets a ping before it is lent: after a
 //! statement that commits, the same error would be an unknown outcome. A connection in steady use gets none. That would
 //! double its round trips, and a server that stops under load interrupts statements in any case.
+//!
+//! Only connections to the current primary are lent: see `primary.rs`.
 
 use std::{
     fmt,
@@ -24,7 +26,10 @@ use tokio::{
     time::timeout,
 };
 
-use crate::errors::timed_out;
+use crate::{
+    errors::{out_of_date, timed_out},
+    primary::{Primary, ServerId},
+};
 
 /// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -40,14 +45,16 @@ const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
 const PING_MAX: Duration = Duration::from_millis(500);
 /// No firewall forgets a connection sooner. Until then, a late answer means a busy server, which needs no further connections.
 const REMEMBERED_FOR: Duration = Duration::from_secs(1);
+/// How long a server may take to say that it accepts writes. After that, a new connection finds out.
+const CHECK_MAX: Duration = Duration::from_secs(1);
 /// How long a makeshift connection is used.
 const MAKESHIFT_FOR: Duration = Duration::from_secs(1);
 
 /// Connections to the same database.
 pub struct Pool<C: Connection> {
     open: Box<dyn Fn() -> Opening<C> + Send + Sync>,
-    /// Whether the other end can close a connection.
-    is_remote: bool,
+    check: Check<C>,
+    primary: Arc<Primary>,
     connections_max: u32,
     free: Arc<Semaphore>,
     idle: Mutex<Vec<Idle<C>>>,
@@ -57,15 +64,27 @@ pub struct Pool<C: Connection> {
 
 type Opening<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
 
+/// How an open connection is tested before it is lent.
+pub(crate) enum Check<C> {
+    /// A file cannot close a connection.
+    Never,
+    PingAfterPause,
+    /// Each time, this function must say that the server accepts writes.
+    Always(fn(&mut C) -> BoxFuture<'_, sqlx::Result<bool>>),
+}
+
 /// A new connection.
 pub(crate) struct Opened<C> {
     pub(crate) connection: C,
     /// Whether it must be replaced soon. A read-only session can remain one after its database accepts writes again.
     pub(crate) is_makeshift: bool,
+    /// The primary when it was opened. It is lent only while that remains the same.
+    pub(crate) primary: Option<ServerId>,
 }
 
 struct Idle<C> {
     connection: C,
+    primary: Option<ServerId>,
     since: Instant,
     expires: Option<Instant>,
     uses: UsesInARow,
@@ -87,6 +106,7 @@ impl UsesInARow {
 #[derive(Debug)]
 pub struct Lent<C: Connection> {
     connection: C,
+    primary: Option<ServerId>,
     expires: Option<Instant>,
     uses: UsesInARow,
     pool: Arc<Pool<C>>,
@@ -99,29 +119,25 @@ impl<C: Connection> Pool<C> {
     where
         C: 'static,
     {
-        Self::new(connections_max, false, move || {
+        Self::new(connections_max, Check::Never, Arc::default(), move || {
             let options = options.clone();
-            Box::pin(async move { Ok(Opened { connection: options.connect().await?, is_makeshift: false }) })
+            Box::pin(async move {
+                Ok(Opened { connection: options.connect().await?, is_makeshift: false, primary: None })
+            })
         })
     }
 
-    /// Creates a pool for a server.
-    pub(crate) fn remote(
+    pub(crate) fn new(
         connections_max: u32,
-        open: impl Fn() -> Opening<C> + Send + Sync + 'static,
-    ) -> Arc<Self> {
-        Self::new(connections_max, true, open)
-    }
-
-    fn new(
-        connections_max: u32,
-        is_remote: bool,
+        check: Check<C>,
+        primary: Arc<Primary>,
         open: impl Fn() -> Opening<C> + Send + Sync + 'static,
     ) -> Arc<Self> {
         let (open, free) = (Box::new(open), Arc::new(Semaphore::new(connections_max as usize)));
         Arc::new(Self {
             open,
-            is_remote,
+            check,
+            primary,
             connections_max,
             free,
             idle: Mutex::default(),
@@ -133,35 +149,44 @@ impl<C: Connection> Pool<C> {
     pub async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
-        let (connection, expires, uses) = match self.take_idle().await {
-            Some(Idle { connection, expires, uses, .. }) => (connection, expires, uses),
+        let (connection, primary, expires, uses) = match self.take_idle().await {
+            Some(Idle { connection, primary, expires, uses, .. }) => (connection, primary, expires, uses),
             None => {
                 let opened =
                     timeout(WAIT_MAX, (self.open)()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
                 let expires = opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR);
-                (opened.connection, expires, UsesInARow::default())
+                (opened.connection, opened.primary, expires, UsesInARow::default())
             }
         };
-        Ok(Lent { connection, expires, uses, pool: self.clone(), _permit: permit })
+        Ok(Lent { connection, primary, expires, uses, pool: self.clone(), _permit: permit })
     }
 
-    /// Returns the connection that was used last, if it is still open. If it is not, the older ones are not either.
+    /// Returns the connection that was used last, if it is still usable. If it is not, the older ones are not either.
     async fn take_idle(&self) -> Option<Idle<C>> {
         let mut idle = self.idle().pop()?;
-        let idle_for = idle.since.elapsed();
-        let needs_ping = self.is_remote && idle.uses.count(idle_for);
-        let is_usable = match idle.expires {
-            Some(expires) if expires <= Instant::now() => false,
-            _ if !needs_ping => true,
-            _ => match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
-                Ok(answer) => answer.is_ok(),
-                Err(_) => idle_for < REMEMBERED_FOR,
-            },
-        };
+        let is_usable = idle.primary == self.primary.get()
+            && idle.expires.is_none_or(|expires| Instant::now() < expires)
+            && self.passes_check(&mut idle).await;
         if !is_usable {
             self.close_idle();
         }
         is_usable.then_some(idle)
+    }
+
+    async fn passes_check(&self, idle: &mut Idle<C>) -> bool {
+        let idle_for = idle.since.elapsed();
+        match self.check {
+            Check::Always(accepts_writes) => {
+                matches!(timeout(CHECK_MAX, accepts_writes(&mut idle.connection)).await, Ok(Ok(true)))
+            }
+            Check::PingAfterPause if idle.uses.count(idle_for) => {
+                match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
+                    Ok(answer) => answer.is_ok(),
+                    Err(_) => idle_for < REMEMBERED_FOR,
+                }
+            }
+            Check::PingAfterPause | Check::Never => true,
+        }
     }
 
     /// Uses each connection that is not lent: opens it if it is missing, and otherwise keeps it from being closed as idle.
@@ -222,14 +247,22 @@ impl<C: Connection> Lent<C> {
         &mut self.connection
     }
 
+    /// Fails if another server has become the primary since this connection was opened. That server lacks what it writes.
+    pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
+        match self.pool.primary.get() {
+            Some(primary) if self.primary != Some(primary) => Err(out_of_date()),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the connection to the pool if its work succeeded. If not, the pool closes all that are not in use: a
     /// server that restarts has closed them, too.
     pub fn end(self, succeeded: bool) {
         let mut idle = self.pool.idle();
         idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
         if succeeded {
-            let Self { connection, expires, uses, .. } = self;
-            idle.push(Idle { connection, since: Instant::now(), expires, uses });
+            let Self { connection, primary, expires, uses, .. } = self;
+            idle.push(Idle { connection, primary, since: Instant::now(), expires, uses });
         }
     }
 }

@@ -10,7 +10,7 @@ use sqlx::{
     sqlite::{SqliteQueryResult, SqliteRow, SqliteStatement, SqliteTypeInfo},
 };
 
-use crate::{work::Work, writer::Writer};
+use crate::{errors::commit_error, work::Work, writer::Writer};
 
 /// A transaction of [`crate::Db::write`]. Queries go through [`crate::with_tx!`].
 ///
@@ -79,7 +79,10 @@ impl<T> Ended<T> {
         match self.tx.inner {
             Inner::Sqlite(SqliteTx::Own { work, .. }) => work.end(self.commit).await?,
             Inner::Sqlite(SqliteTx::Shared(_)) => {}
-            Inner::Postgres { work, is_single: true } => work.done(true),
+            Inner::Postgres { work, is_single: true } => {
+                work.ensure_on_primary().map_err(commit_error)?;
+                work.done(true);
+            }
             Inner::Postgres { work, .. } => work.end(self.commit).await?,
         }
         Ok(self.value)

@@ -53,10 +53,19 @@ impl<C: Runs> Work<C> {
         self.lent.as_mut().expect("a transaction that has not ended").connection()
     }
 
+    /// See [`Lent::ensure_on_primary`].
+    pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
+        self.lent.as_ref().map_or(Ok(()), Lent::ensure_on_primary)
+    }
+
     /// Commits or rolls back a transaction.
     pub(crate) async fn end(mut self, commit: bool) -> sqlx::Result<()> {
+        self.ensure_on_primary()?;
         let ended = match commit {
-            true => __in_time(self.connection().run("commit")).await.map_err(commit_error),
+            true => __in_time(self.connection().run("commit"))
+                .await
+                .and_then(|()| self.ensure_on_primary())
+                .map_err(commit_error),
             false => __in_time(self.connection().run("rollback")).await,
         };
         self.done(ended.is_ok());

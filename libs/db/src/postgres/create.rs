@@ -1,9 +1,9 @@
 //! Creates the database of a service at its first start.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
 
-use super::{code_of, hosts::Hosts};
+use super::{code_of, hosts::Hosts, names};
 
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const DUPLICATE_DATABASE: &str = "42P04";
@@ -18,26 +18,26 @@ pub(super) async fn connect(hosts: &Hosts) -> anyhow::Result<PgConnection> {
         }
         connected => connected?,
     };
-    if !stores_any_text(&mut connection).await? {
-        let database = hosts.options().get_database();
+    let database = hosts.database();
+    if !stores_any_text(&mut connection, database).await? {
         tracing::warn!(database, "the encoding of this database is not UTF8: it refuses some names");
     }
     Ok(connection)
 }
 
 async fn create(hosts: &Hosts) -> anyhow::Result<()> {
-    let name = hosts.options().get_database().unwrap_or_default();
-    // `create database` waits for other sessions that use its template.
-    let admin = hosts.with(|options| options.database("postgres").options([("lock_timeout", "60s")]));
-    let mut admin = admin.connect().await.with_context(|| {
-        format!("the database {name} is missing, and cannot be created without the database postgres")
-    })?;
-    let quoted = name.replace('"', "\"\"");
-    let encoding =
-        if stores_any_text(&mut admin).await? { "" } else { "encoding 'UTF8' locale 'C' template template0" };
-    let created = sqlx::query(AssertSqlSafe(format!("create database \"{quoted}\" {encoding}")))
-        .execute(&mut admin)
-        .await;
+    let name = hosts.database();
+    let (mut admin, through) = connect_to_another(hosts).await?;
+    names::ensure_is_new(&mut admin, name).await?;
+    let quoted = names::quoted(name);
+    // A database cannot be copied while other instances are connected to it.
+    let template = if through == "template1" { "template0" } else { "template1" };
+    let like = match stores_any_text(&mut admin, template).await? {
+        true => format!("template {template}"),
+        false => "encoding 'UTF8' locale 'C' template template0".to_owned(),
+    };
+    let created =
+        sqlx::query(AssertSqlSafe(format!("create database {quoted} {like}"))).execute(&mut admin).await;
     admin.close().await?;
     match created {
         Ok(_) => Ok(()),
@@ -47,14 +47,32 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
         }
         Err(error) if code_of(&error).as_deref() == Some(INSUFFICIENT_PRIVILEGE) => Err(error).with_context(|| {
             let role = hosts.options().get_username();
-            format!("the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create database \"{quoted}\" owner \"{role}\"`")
+            format!("the database {name} is missing, and the role {role} lacks CREATEDB; ask for `create database {quoted} owner \"{role}\"`")
         }),
         Err(error) => Err(error).with_context(|| format!("cannot create the database {name}")),
     }
 }
 
-async fn stores_any_text(connection: &mut PgConnection) -> sqlx::Result<bool> {
-    sqlx::query_scalar("select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII')")
-        .fetch_one(connection)
-        .await
+/// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each role use it.
+async fn connect_to_another(hosts: &Hosts) -> anyhow::Result<(PgConnection, &str)> {
+    let (name, mut causes) = (hosts.database(), Vec::new());
+    let others: Vec<_> = ["postgres"].into_iter().chain(names::prefixes(name)).chain(["template1"]).collect();
+    for other in others {
+        // `create database` waits for other sessions that use its template.
+        let admin = hosts.with(|options| options.database(other).options([("lock_timeout", "60s")]));
+        match admin.connect().await {
+            Ok(connection) => return Ok((connection, other)),
+            Err(error) => causes.push(format!("{other}: {error}")),
+        }
+    }
+    bail!(
+        "the database {name} is missing, and creating it needs a connection to another one. {}",
+        causes.join(". ")
+    )
+}
+
+async fn stores_any_text(connection: &mut PgConnection, database: &str) -> sqlx::Result<bool> {
+    const SQL: &str = "select exists (
+        select from pg_database where datname = $1::text::name and pg_encoding_to_char(encoding) in ('UTF8', 'SQL_ASCII'))";
+    sqlx::query_scalar(SQL).bind(database).fetch_one(connection).await
 }

@@ -4,7 +4,10 @@
 
 use std::{
     fmt, io,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -15,10 +18,12 @@ use super::{
     code_of,
     parameters::Parameters,
     settings::{self, Session},
+    tls,
 };
 use crate::{
     errors::{READ_ONLY, cannot_write},
     pool::{Opened, WAIT_MAX},
+    primary::Primary,
 };
 
 /// PgBouncer sends all its own errors with this code.
@@ -29,12 +34,16 @@ const NO_POOLER: &str = "a connection pooler such as PgBouncer does not pass on 
     use the port of PostgreSQL itself";
 
 /// The same database on one or more hosts.
+#[derive(Clone)]
 pub(super) struct Hosts {
     options: Vec<PgConnectOptions>,
     /// How long one host may take.
     connect_max: Duration,
     /// The host that is tried first. So a host that does not answer delays one connection, and not each.
-    first: AtomicUsize,
+    first: Arc<AtomicUsize>,
+    pub(super) primary: Arc<Primary>,
+    /// The highest timeline of a primary so far. Each promotion of a standby begins a higher one.
+    timeline: Arc<AtomicU32>,
 }
 
 /// Why each host cannot be used, in the order of the URL.
@@ -46,6 +55,7 @@ enum Cause {
     Failed(sqlx::Error),
     NoAnswer(Duration),
     ReadOnly,
+    Replaced,
     Pooler,
 }
 
@@ -53,7 +63,13 @@ impl Hosts {
     pub(super) fn new(parameters: &Parameters) -> anyhow::Result<Self> {
         let options = parameters.hosts()?;
         let connect_max = parameters.connect_timeout()?.unwrap_or(WAIT_MAX / options.len() as u32);
-        Ok(Self { options, connect_max, first: AtomicUsize::new(0) })
+        Ok(Self {
+            options,
+            connect_max,
+            first: Arc::default(),
+            primary: Arc::default(),
+            timeline: Arc::default(),
+        })
     }
 
     /// The options that all hosts share.
@@ -61,10 +77,18 @@ impl Hosts {
         &self.options[0]
     }
 
+    pub(super) fn database(&self) -> &str {
+        self.options().get_database().unwrap_or_default()
+    }
+
+    pub(super) fn are_several(&self) -> bool {
+        self.options.len() > 1
+    }
+
     /// Returns the same hosts with other options.
     pub(super) fn with(&self, change: impl Fn(PgConnectOptions) -> PgConnectOptions) -> Self {
         let options = self.options.iter().cloned().map(change).collect();
-        Self { options, connect_max: self.connect_max, first: self.first.load(Relaxed).into() }
+        Self { options, ..self.clone() }
     }
 
     /// Connects to a host that accepts writes.
@@ -77,17 +101,22 @@ impl Hosts {
         let (first, count, mut causes) = (self.first.load(Relaxed), self.options.len(), Vec::new());
         for at in (first..count).chain(0..first) {
             let mut attempt = Attempt { first: &self.first, next: (at + 1) % count };
-            causes.push(match timeout(self.connect_max, start_session(&self.options[at])).await {
-                Ok(Ok((connection, Session::Writable))) => {
+            causes.push(match timeout(self.connect_max, self.start_session(at)).await {
+                Ok(Ok((connection, Session::Writable(server)))) => {
                     attempt.next = at;
-                    return Ok(Opened { connection, is_makeshift: false });
+                    self.primary.set(server);
+                    return Ok(Opened { connection, is_makeshift: false, primary: Some(server) });
                 }
                 Ok(Ok((connection, Session::ReadOnly))) if only_reads && count == 1 => {
-                    return Ok(Opened { connection, is_makeshift: true });
+                    return Ok(Opened { connection, is_makeshift: true, primary: self.primary.get() });
                 }
                 Ok(Ok((connection, session))) => {
                     _ = timeout(self.connect_max, connection.close()).await;
-                    if session == Session::ReadOnly { Cause::ReadOnly } else { Cause::Pooler }
+                    match session {
+                        Session::ReadOnly => Cause::ReadOnly,
+                        Session::Replaced => Cause::Replaced,
+                        _ => Cause::Pooler,
+                    }
                 }
                 Ok(Err(error)) => Cause::Failed(error),
                 Err(_) => Cause::NoAnswer(self.connect_max),
@@ -95,6 +124,19 @@ impl Hosts {
         }
         causes.rotate_right(first);
         Err(NotConnected(causes))
+    }
+
+    async fn start_session(&self, at: usize) -> sqlx::Result<(PgConnection, Session)> {
+        let mut connection = self.options[at].connect().await?;
+        let session = settings::prepare(&mut connection).await?;
+        if self.are_several()
+            && matches!(session, Session::Writable(_))
+            && let Some(timeline) = settings::timeline(&mut connection).await
+            && timeline < self.timeline.fetch_max(timeline, Relaxed)
+        {
+            return Ok((connection, Session::Replaced));
+        }
+        Ok((connection, session))
     }
 }
 
@@ -110,18 +152,19 @@ impl Drop for Attempt<'_> {
     }
 }
 
-async fn start_session(options: &PgConnectOptions) -> sqlx::Result<(PgConnection, Session)> {
-    let mut connection = options.connect().await?;
-    let session = settings::prepare(&mut connection).await?;
-    Ok((connection, session))
-}
-
 impl NotConnected {
     /// Whether a host answers, and does not have the database.
     pub(super) fn is_database_missing(&self) -> bool {
         self.0.iter().any(
             |cause| matches!(cause, Cause::Failed(error) if code_of(error).as_deref() == Some(INVALID_CATALOG_NAME)),
         )
+    }
+}
+
+/// Written by hand, because the options contain the password.
+impl fmt::Debug for Hosts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hosts").finish_non_exhaustive()
     }
 }
 
@@ -159,12 +202,15 @@ impl fmt::Display for Cause {
             {
                 f.write_str("the password has a character that SASLprep (RFC 4013) does not allow")
             }
-            Self::Failed(error) if error.to_string().contains("CaUsedAsEndEntity") => f.write_str(
-                "the server's certificate is that of a CA, and cannot be checked; give the server one with CA:FALSE",
-            ),
-            Self::Failed(error) => error.fmt(f),
+            Self::Failed(error) => match tls::remedy(&error.to_string()) {
+                Some(remedy) => write!(f, "{error}; {remedy}"),
+                None => error.fmt(f),
+            },
             Self::NoAnswer(limit) => write!(f, "the server did not answer within {limit:.0?}"),
             Self::ReadOnly => f.write_str(READ_ONLY),
+            Self::Replaced => {
+                f.write_str("this is an earlier primary, which lacks the newest data; make it a standby")
+            }
             Self::Pooler => f.write_str(NO_POOLER),
         }
     }

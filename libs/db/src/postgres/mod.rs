@@ -1,14 +1,18 @@
 //! PostgreSQL: a database for each service on one server.
 //!
 //! An instance has four connections for writes. Two more are for reads, because a burst of writers that wait for one row would
-//! otherwise delay every read. So a shop needs 42, and a load test fits beside it into PostgreSQL's default of 100.
+//! otherwise delay every read. An instance with a lock cluster has another one (`agreement.rs`). So a shop needs 48, and a load
+//! test fits beside it into PostgreSQL's default of 100.
 //!
 //! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the server that
 //! accepts writes, and `settings.rs` prepares the session.
 
+mod agreement;
 mod create;
 mod hosts;
+mod names;
 mod parameters;
+mod password_file;
 mod settings;
 mod tls;
 
@@ -18,11 +22,12 @@ use anyhow::Context as _;
 use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
 
+pub(crate) use self::agreement::AdvisoryLocks;
 use self::{hosts::Hosts, parameters::Parameters};
 use crate::{
     errors::{READ_ONLY, cannot_write},
     migrate,
-    pool::{__in_time, Pool},
+    pool::{__in_time, Check, Pool},
     work::Runs as _,
 };
 
@@ -36,6 +41,7 @@ const NAME_LEN_MAX: usize = 63;
 /// The two pools of one database.
 #[derive(Debug)]
 pub struct PostgresDb {
+    hosts: Arc<Hosts>,
     writers: Arc<Pool<PgConnection>>,
     readers: Arc<Pool<PgConnection>>,
 }
@@ -53,7 +59,7 @@ impl PostgresDb {
                 "the shop chooses this setting itself, whatever the URL or PGOPTIONS says"
             );
         }
-        let hosts = hosts.with(|options| options.options(settings::ALWAYS));
+        let hosts = names::resolve(hosts.with(|options| options.options(settings::ALWAYS)), url).await?;
 
         let mut migrating = create::connect(&hosts).await?;
         settings::warn_of_server(&mut migrating).await?;
@@ -69,16 +75,22 @@ impl PostgresDb {
         );
         let pool = |connections_max, only_reads| {
             let hosts = hosts.clone();
-            Pool::remote(connections_max, move || {
+            let check = if hosts.are_several() {
+                Check::Always(settings::accepts_writes)
+            } else {
+                Check::PingAfterPause
+            };
+            Pool::new(connections_max, check, hosts.primary.clone(), move || {
                 let hosts = hosts.clone();
                 Box::pin(async move { Ok(hosts.open(only_reads).await?) })
             })
         };
-        Ok(Self { writers: pool(WRITERS_MAX, false), readers: pool(READERS_MAX, true) })
+        Ok(Self { writers: pool(WRITERS_MAX, false), readers: pool(READERS_MAX, true), hosts })
     }
 
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
         let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+        let hosts = names::resolve(hosts, url).await?;
         let mut connection = match hosts.connect().await {
             Err(error) if error.is_database_missing() => return Ok(()),
             connected => connected?,
@@ -101,6 +113,10 @@ impl PostgresDb {
         &self.writers
     }
 
+    pub(crate) fn advisory_locks(&self) -> AdvisoryLocks {
+        AdvisoryLocks::new(self.hosts.clone())
+    }
+
     /// Checks that the server accepts writes. That is one query, unless a write was refused or no writer is connected.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         const STATE: &str = "select current_setting('transaction_read_only') = 'on',
@@ -117,6 +133,7 @@ impl PostgresDb {
         }
         if is_read_only {
             // Older sessions may still write. They would sell in a service that is not ready.
+            self.hosts.primary.forget();
             self.writers.close_idle();
             return Err(cannot_write(READ_ONLY));
         }
@@ -139,6 +156,7 @@ impl PostgresDb {
 
     /// Notes that the server has refused a write. The sessions that are open may have older settings than new ones.
     pub(crate) fn note_refusal(&self) {
+        self.hosts.primary.forget();
         if !self.writers.set_refused(true) {
             self.writers.close_idle();
             self.readers.close_idle();
@@ -176,7 +194,7 @@ async fn check_rights(connection: &mut PgConnection) -> sqlx::Result<()> {
 
 /// With a long prefix, all services get the same database.
 fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &Hosts) -> anyhow::Result<T> {
-    match hosts.options().get_database().unwrap_or_default().len() > NAME_LEN_MAX {
+    match hosts.database().len() > NAME_LEN_MAX {
         true => result
             .context(format!("PostgreSQL uses only the first {NAME_LEN_MAX} bytes of this database's name")),
         false => result,

@@ -12,9 +12,11 @@ use sqlx::{ConnectOptions as _, postgres::PgConnectOptions};
 use tracing::subscriber::{NoSubscriber, with_default};
 
 use self::Support::{Only, Used, Warned};
-use super::tls::Tls;
+use super::{password_file::Login, tls::Tls};
 
 const DEFAULT_PORT: u16 = 5432;
+/// Where psql looks for a socket by default, on Debian and elsewhere.
+const SOCKET_FOLDERS: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 
 #[derive(Clone, Copy)]
 enum Support {
@@ -33,6 +35,7 @@ const KEYWORDS: &[(&str, &str, Support)] = &[
     ("dbname", "PGDATABASE", Used),
     ("user", "PGUSER", Used),
     ("password", "PGPASSWORD", Used),
+    ("passfile", "PGPASSFILE", Used),
     ("connect_timeout", "PGCONNECT_TIMEOUT", Used),
     // sqlx reads PGOPTIONS.
     ("options", "", Used),
@@ -79,7 +82,6 @@ impl Parameters {
         let mut values = BTreeMap::<_, String>::new();
         for (key, value) in postgres_url::keywords(url)? {
             let (key, value) = usual_spelling(&key, value);
-            ensure!(key != "passfile", "the parameter passfile is not supported; set PGPASSFILE instead");
             let Some(&(key, ..)) = KEYWORDS.iter().find(|(known, ..)| *known == key) else {
                 let is_shown = without_password(url).contains(&format!("{key}="));
                 let name = if is_shown { key } else { "after its password; there, write & as %26" };
@@ -138,7 +140,7 @@ impl Parameters {
                 port => port.parse().ok().filter(|port| *port > 0).context("a port must be 1 to 65535")?,
             };
             let [name, address] = [&names, &addresses].map(|list| list.get(at).copied().unwrap_or_default());
-            self.options(&self.host(name, address, port)?, port)
+            self.options(name, &self.host(name, address, port)?, port)
         };
         (0..count).map(host).collect()
     }
@@ -158,19 +160,34 @@ impl Parameters {
             "an abstract socket is not supported; use the folder of a socket file"
         );
         let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
-        let local = || ["/var/run/postgresql", "/tmp"].into_iter().find(has_socket).unwrap_or("localhost");
+        let local = || SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");
         Ok(if name.is_empty() { local() } else { name }.to_owned())
     }
 
-    fn options(&self, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
+    fn options(&self, name: &str, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
         let user = self.get("user").map_or_else(system_user, str::to_owned);
-        let others = ["password", "options", "statement-cache-capacity"];
+        let database = self.get("dbname").unwrap_or(&user);
+        // In the password file, the default socket is called `localhost`.
+        let hosts = &[
+            if SOCKET_FOLDERS.contains(&host) {
+                "localhost"
+            } else if name.is_empty() {
+                host
+            } else {
+                name
+            },
+            host,
+        ];
+        let from_file = || Login { hosts, port, database, user: &user }.password(self.get("passfile"));
+        let password = self.get("password").map(str::to_owned).or_else(from_file);
+        let others = ["options", "statement-cache-capacity"];
         let mut url = sqlx_core::Url::parse("postgres://")?;
         url.query_pairs_mut()
             .extend_pairs([("host", host), ("port", &port.to_string()), ("user", &user)])
-            .append_pair("dbname", self.get("dbname").unwrap_or(&user))
+            .append_pair("dbname", database)
+            .extend_pairs(password.map(|password| ("password", password)))
             .extend_pairs(others.into_iter().filter_map(|key| Some((key, self.get(key)?))));
-        // Only this constructor looks for the host in the password file. It would log a line that it cannot read.
+        // Without a password, the driver searches the password file, too. It would log a line that it cannot read.
         let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
             .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
         let name = self.get("application_name").or(self.get("fallback_application_name"));

@@ -6,9 +6,10 @@
 //! `default_transaction_read_only` and `idle_session_timeout` remain as the administrator has set them.
 
 use anyhow::Context as _;
+use futures::future::BoxFuture;
 use sqlx::{AssertSqlSafe, PgConnection, Row as _, postgres::PgConnectOptions};
 
-use crate::migrate;
+use crate::{migrate, primary::ServerId};
 
 /// For all sessions.
 pub(super) const ALWAYS: [(&str, &str); 10] = [
@@ -43,8 +44,10 @@ pub(super) const PLANS: [(&str, &str); 3] =
 /// What a new session can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Session {
-    Writable,
+    Writable(ServerId),
     ReadOnly,
+    /// It can write, but a standby has taken the place of its server.
+    Replaced,
     /// A pooler has dropped the settings.
     WithoutSettings,
 }
@@ -58,7 +61,7 @@ pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Sessi
     let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
     // Not a prepared statement, and nothing is set behind a pooler: other clients would get the same session.
     let sql = format!(
-        "select has_settings, current_setting('transaction_read_only') = 'on',
+        "select has_settings, current_setting('transaction_read_only') = 'on', pg_postmaster_start_time(),
             (select count(set_config(name, case when name = 'transaction_timeout' then '0'
                                                 when setting = 'off' then 'on' else setting end, false))
              from pg_settings where has_settings and name in ('synchronous_commit', 'transaction_timeout'))
@@ -68,8 +71,30 @@ pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Sessi
     Ok(match (row.try_get(0)?, row.try_get(1)?) {
         (false, _) => Session::WithoutSettings,
         (true, true) => Session::ReadOnly,
-        (true, false) => Session::Writable,
+        (true, false) => Session::Writable(row.try_get(2)?),
     })
+}
+
+/// Asks whether this session and a new one may write. `alter database` and `alter role` change only new sessions, so their
+/// setting is read from the catalog. The URL comes before the role, and the role before the database.
+pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sqlx::Result<bool>> {
+    const SQL: &str = "select case
+        when current_setting('transaction_read_only') = 'on' then false
+        when (select split_part(setting, '=', 2)::boolean from pg_db_role_setting, unnest(setconfig) as setting
+              where starts_with(setting, 'default_transaction_read_only=')
+                and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+                and setrole in (0, quote_ident(session_user)::regrole::oid)
+              order by setrole desc, setdatabase desc limit 1)
+            then (select source = 'client' from pg_settings where name = 'default_transaction_read_only')
+        else true end";
+    Box::pin(sqlx::query_scalar(SQL).fetch_one(connection))
+}
+
+/// Returns the timeline of a primary, with which the names of its log files begin. `None` if the server does not say.
+pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
+    const SQL: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)";
+    let digits: String = sqlx::query_scalar(SQL).fetch_one(connection).await.ok()?;
+    u32::from_str_radix(&digits, 16).ok()
 }
 
 /// Returns the schema of the service's tables, as a value for `search_path`.

@@ -70,6 +70,27 @@ impl<'a> Tls<'a> {
     }
 }
 
+/// Says what to do about a certificate that psql accepts and the driver refuses with this message.
+pub(super) fn remedy(error: &str) -> Option<&'static str> {
+    const REMEDIES: [(&str, &str); 3] = [
+        (
+            "UnsupportedCertVersion",
+            "the server's certificate, or that of sslcert, has X.509 version 1, and the shop needs version 3. Sign it again, \
+             and add `-extfile <(echo subjectAltName=DNS:HOST)` to `openssl x509 -req`. Or connect without TLS: \
+             add sslmode=disable to the URL",
+        ),
+        (
+            "CaUsedAsEndEntity",
+            "the server's certificate is that of a CA, and cannot be checked; give the server one with CA:FALSE",
+        ),
+        (
+            "not valid for name",
+            "the host must be in the certificate's subjectAltName, and its CN does not count; add it, or use sslmode=verify-ca",
+        ),
+    ];
+    REMEDIES.into_iter().find(|(cause, _)| error.contains(cause)).map(|(_, remedy)| remedy)
+}
+
 fn exists(text: &str) -> bool {
     is_pem(text) || Path::new(text).exists()
 }

@@ -8,6 +8,7 @@
 //!
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
+mod agreement;
 mod path;
 mod room;
 
@@ -26,6 +27,7 @@ use sqlx::{
     sqlite::{SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous},
 };
 
+pub(crate) use self::agreement::FileLocks;
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
 use crate::{errors::cannot_write, migrate, pool::Pool, tx::SqliteTx, writer::Writer};
@@ -102,6 +104,10 @@ impl SqliteDb {
     /// Connections for reads.
     pub fn readers(&self) -> &Arc<Pool<SqliteConnection>> {
         &self.readers
+    }
+
+    pub(crate) fn file_locks(&self) -> FileLocks {
+        FileLocks::new(self.path.clone())
     }
 
     /// Begins a transaction. A single statement shares one with others.

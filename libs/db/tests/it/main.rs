@@ -3,12 +3,14 @@
 
 mod files;
 mod groups;
+mod names;
 mod outages;
 mod passwords;
 mod relay;
 mod servers;
 mod settings;
 mod support;
+mod switchover;
 mod together;
 mod transactions;
 mod types_and_errors;

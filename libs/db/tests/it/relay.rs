@@ -17,18 +17,26 @@ pub(crate) enum Cut {
 pub(crate) struct Relay {
     pub(crate) address: SocketAddr,
     cuts: watch::Sender<Cut>,
+    server: watch::Sender<SocketAddr>,
 }
 
 impl Relay {
     pub(crate) async fn start(listen: &str, server: SocketAddr) -> std::io::Result<Self> {
         let (listener, cuts) = (TcpListener::bind(listen).await?, watch::Sender::new(Cut::Close));
-        let relay = Self { address: listener.local_addr()?, cuts: cuts.clone() };
+        let server = watch::Sender::new(server);
+        let relay = Self { address: listener.local_addr()?, cuts: cuts.clone(), server: server.clone() };
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
+                let server = *server.borrow();
                 tokio::spawn(pass(client, TcpStream::connect(server).await.unwrap(), cuts.subscribe()));
             }
         });
         Ok(relay)
+    }
+
+    /// Passes new connections to another server.
+    pub(crate) fn lead_to(&self, server: SocketAddr) {
+        self.server.send_replace(server);
     }
 
     /// Cuts the connections that are open. New ones work.

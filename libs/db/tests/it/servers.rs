@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
-use testkit::{Program, eventually, free_ports};
+use testkit::{Program, TestDb, eventually, free_ports};
 use tokio::net::TcpStream;
 
 use crate::support::{MIGRATIONS, New, SOON, address_of, ask, connect, refusal, run};
@@ -15,11 +15,13 @@ async fn a_url_can_require_tls() {
     let Some(db) = testkit::own_postgres().await else { return };
     // The server makes its certificate itself, so that the files belong to its user.
     let certificate = "copy (select where false) to program \
-        'openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost \
+        'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+        -subj /CN=localhost -addext subjectAltName=DNS:localhost \
         -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
     db.administer(&[certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
     let (plain, admin) = (db.url().to_owned(), format!("postgres://postgres@{}", address_of(&db)));
     let url = format!("{plain}?sslmode=require");
+    let server = &db;
     let db =
         eventually(SOON, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok()).await;
     const HAS_TLS: &str = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
@@ -28,7 +30,8 @@ async fn a_url_can_require_tls() {
 
     // Only the modes that begin with `verify` check the server's certificate.
     let other = tempfile::tempdir().unwrap();
-    let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout key -out root";
+    let request =
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out root";
     let mut openssl = std::process::Command::new("openssl");
     assert!(openssl.args(request.split(' ')).current_dir(&other).output().unwrap().status.success());
     let foreign = format!("sslrootcert={}/root", other.path().display());
@@ -49,6 +52,30 @@ async fn a_url_can_require_tls() {
         let opened = Db::connect(&url, MIGRATIONS).await;
         assert_eq!(opened.is_ok(), works, "{host}, {mode}: {opened:?}");
     }
+    a_certificate_of_version_1_is_refused_with_remedies_that_work(server).await;
+}
+
+async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &TestDb) {
+    let without_tls = format!("{}?sslmode=disable", server.url());
+    let install = async |command: &str| {
+        run(
+            &without_tls,
+            &format!("copy (select where false) to program '{command}'; select pg_reload_conf()"),
+        )
+        .await;
+    };
+    // Since version 3.2, `openssl x509` makes no such certificate, and `openssl req` needs a flag for it.
+    let sign = "openssl req -new -key server.key -subj /CN=localhost | openssl x509 -req -signkey server.key -out server.crt";
+    install(&format!(
+        "openssl req -x509v1 -config /dev/null -key server.key -subj /CN=localhost -out server.crt || {sign}"
+    ))
+    .await;
+    let why = eventually(SOON, "a refusal", async || Db::check(server.url(), MIGRATIONS).await.err()).await;
+    let why = format!("{why:#}");
+    assert!(why.contains("sslmode=disable") && why.contains("-extfile"), "{why}");
+    connect(&without_tls).await;
+    install(&format!("echo subjectAltName=DNS:localhost > names; {sign} -extfile names")).await;
+    eventually(SOON, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -109,7 +136,7 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_that_is_created_on_a_latin1_server_stores_any_name() {
+async fn a_database_is_created_in_utf8_also_on_a_latin1_server_and_without_the_database_postgres() {
     let Some(db) = testkit::own_postgres().await else { return };
     // As after `initdb --encoding LATIN1`.
     let template = [
@@ -120,14 +147,19 @@ async fn a_database_that_is_created_on_a_latin1_server_stores_any_name() {
     db.administer(&template).await;
     let template1 = format!("{}/template1", db.url().rsplit_once('/').unwrap().0);
     run(&template1, "drop database postgres with (force)").await;
-    run(&template1, "create database postgres").await;
     New::of("美咲", 1).insert(&connect(db.url()).await).await.unwrap();
+
+    // Only the database in the shop's URL is left to connect to. It is in UTF8, and the template is not.
+    run(db.url(), "alter database template1 allow_connections false").await;
+    New::of("美咲", 1).insert(&connect(&db.url_for("billing")).await).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_busy_shops_fit_into_the_default_number_of_connections() {
     /// Two instances of three services, and the card gateway. A load test starts a second shop.
     const INSTANCES: usize = 2 * 7;
+    /// Each instance with a lock cluster has a connection for its `Agreement`.
+    const AGREEMENTS: usize = 2 * 6;
     /// PostgreSQL keeps 3 of its 100 for administrators.
     const ALLOWED: usize = 97;
     const SLOW: &str = "select pg_backend_pid() from pg_sleep(0.05)";
@@ -137,7 +169,7 @@ async fn two_busy_shops_fit_into_the_default_number_of_connections() {
     let writes = (0..20).map(async |_| with_writer!(db, c => sqlx::query_scalar(SLOW).fetch_one(c).await));
     let (reads, writes) = tokio::join!(join_all(reads), join_all(writes));
     let connections: BTreeSet<i32> = reads.into_iter().chain(writes).map(Result::unwrap).collect();
-    assert!(connections.len() * INSTANCES <= ALLOWED, "an instance opens {}", connections.len());
+    assert!(connections.len() * INSTANCES + AGREEMENTS <= ALLOWED, "an instance opens {}", connections.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -37,6 +37,10 @@ const SAME: &[&str] = &[
     "postgres://postgres@{encoded folder}:{port}/shop?host=127.0.0.1",
     "postgres://postgres@/shop?hostaddr=127.0.0.1&host={folder}&port={port}",
     "postgres://ana:a?b#c:d+e=f@{server}/anas",
+    "postgres://ana@{encoded folder}:{port}/anas?passfile={passwords}",
+    "postgres://ana@/anas?host={folder}&port={port}&passfile={passwords}",
+    "postgres://ana@localhost:{port}/anas?hostaddr=127.0.0.1&passfile={passwords}",
+    "postgres://postgres@{server}/shop?passfile={folder}/missing",
     "postgres://ana:a%3Fb%23c%3Ad%2Be%3Df@{server}/anas",
     "postgres://{server}/anas?user=ana&password=a?b#c:d+e%3Df",
     "postgres://postgres@{server}/shop?options=-c%20work_mem%3D7MB&application_name=a+b",
@@ -49,7 +53,6 @@ const SAME: &[&str] = &[
 const ONLY_PSQL: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?target_session_attrs=prefer-standby", "target_session_attrs"),
     ("postgres://postgres@{server}/shop?replication=database", "replication"),
-    ("postgres://postgres@{server}/shop?passfile={folder}/passwords", "PGPASSFILE"),
     ("postgres://postgres@{server}/shop?sslcrl={folder}/revoked", "sslcrl"),
     ("postgres://postgres@{server}/shop?ssl_min_protocol_version=TLSv1.3", "ssl_min_protocol_version"),
     ("postgres://postgres@{encoded folder}:{port}/shop?requirepeer={owner}", "requirepeer"),
@@ -75,6 +78,7 @@ const NEITHER: &[(&str, &str)] = &[
     ("postgres://postgres@127.0.0.1:70000/shop", "port"),
     ("postgres://postgres@[::1/shop", "]"),
     ("postgres://postgres@{silent}/shop?connect_timeout=2", "did not answer"),
+    ("postgres://ana@{server}/anas?passfile={passwords}", "password"),
     ("postgres://ana:wrong@{server}/anas", "password"),
 ];
 
@@ -88,7 +92,8 @@ async fn server() -> Option<TestDb> {
         "create database \"a b/c?@é\"",
         "create database \"a#b\"",
         "create database \"a@b\"",
-        "copy (values ('host all ana all scram-sha-256'), ('host all all all trust'), ('local all all trust'))
+        "copy (values ('host all ana all scram-sha-256'), ('local all ana scram-sha-256'),
+            ('host all all all trust'), ('local all all trust'))
             to program 'cat > pg_hba.conf'",
         "select pg_reload_conf()",
     ])
@@ -123,7 +128,11 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
         testkit::skip_on_this_system("IPv6, for two of its URLs");
         server
     });
+    let passwords = tempfile::NamedTempFile::new().unwrap();
+    let lines = [&folder, "localhost"].map(|host| format!("{host}:*:anas:ana:a?b#c\\:d+e=f\r\n"));
+    std::fs::write(&passwords, format!("# a comment\n*:1:*:*:wrong\n{}", lines.concat())).unwrap();
     let values = [
+        ("{passwords}", passwords.path().display().to_string()),
         ("{server}", server.to_string()),
         ("{port}", server.port().to_string()),
         ("{closed}", format!("127.0.0.1:{}", free_ports(1)[0])),

@@ -1,0 +1,43 @@
+//! [`Agreement`]: makes all processes that use a database at the same time agree on a value, such as their lock cluster.
+//!
+//! The first process sets the value, and each other one must bring the same. The value is kept by a shared lock, and not in a
+//! table. So it ends with the last process, also after `kill -9`, and no backup contains it (decision 0031).
+
+use futures::future::BoxFuture;
+
+use crate::{Db, db::Inner, pool::__in_time, postgres::AdvisoryLocks, sqlite::FileLocks};
+
+/// The values of one instance. Dropped, it releases them. On PostgreSQL it has its own connection.
+pub struct Agreement(Locks);
+
+enum Locks {
+    Sqlite(FileLocks),
+    Postgres(Box<AdvisoryLocks>),
+}
+
+/// The answer to [`Agreement::propose`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Proposal {
+    Accepted,
+    /// Another process has another value.
+    Refused,
+}
+
+impl Agreement {
+    pub fn of(db: &Db) -> Self {
+        Self(match db.__inner() {
+            Inner::Sqlite(engine) => Locks::Sqlite(engine.file_locks()),
+            Inner::Postgres(engine) => Locks::Postgres(Box::new(engine.advisory_locks())),
+        })
+    }
+
+    /// Replaces this instance's value for `topic`. Call it regularly, because a server that restarts forgets its locks.
+    pub fn propose(&mut self, topic: &'static str, value: i32) -> BoxFuture<'_, sqlx::Result<Proposal>> {
+        Box::pin(async move {
+            match &mut self.0 {
+                Locks::Sqlite(locks) => Ok(locks.propose(topic, value)?),
+                Locks::Postgres(locks) => __in_time(locks.propose(topic, value)).await,
+            }
+        })
+    }
+}

@@ -1,0 +1,91 @@
+//! An [`Agreement`](crate::Agreement) on PostgreSQL: a shared advisory lock, whose two numbers are the topic and the value.
+//!
+//! `pg_locks` shows the locks of all sessions. A session takes its lock only if no other has one with another value.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use sqlx::{Connection as _, PgConnection};
+use tokio::time::timeout;
+
+use super::{hosts::Hosts, settings::accepts_writes};
+use crate::{Proposal, primary::ServerId};
+
+/// How long the server may take to show that a session is still open.
+const CHECK_MAX: Duration = Duration::from_secs(3);
+
+/// If the machine of an instance loses power, its session and its locks end after about 10 seconds. The default is two hours.
+const KEEP_ALIVE: [(&str, &str); 4] = [
+    ("tcp_keepalives_idle", "4"),
+    ("tcp_keepalives_interval", "2"),
+    ("tcp_keepalives_count", "3"),
+    ("tcp_user_timeout", "10000"),
+];
+
+/// Shops in different schemas of one database have nothing in common.
+const TOPIC: &str = "select hashtext(concat('last-ticket/', current_schema(), '/', $1::text))";
+/// Lets one session at a time look and lock. A lock with one number is separate from all locks with two.
+const ONE_AT_A_TIME: &str = "select pg_advisory_xact_lock($1::bigint)";
+const UNLOCK: &str = "select pg_advisory_unlock_shared($1, $2)";
+const LOCK_IF_ALL_AGREE: &str = "
+    select pg_advisory_lock_shared($1, $2) where not exists (
+        select from pg_locks join pg_database on pg_database.oid = database
+        where datname = current_database() and locktype = 'advisory' and objsubid = 2
+          and classid = $1::oid and objid <> $2::oid)";
+
+pub(crate) struct AdvisoryLocks {
+    hosts: Arc<Hosts>,
+    session: Option<Session>,
+}
+
+struct Session {
+    connection: PgConnection,
+    server: Option<ServerId>,
+    held: BTreeMap<&'static str, i32>,
+}
+
+impl AdvisoryLocks {
+    pub(super) fn new(hosts: Arc<Hosts>) -> Self {
+        Self { hosts, session: None }
+    }
+
+    /// An error closes the session, because it is not known which locks it has.
+    pub(crate) async fn propose(&mut self, topic: &'static str, value: i32) -> sqlx::Result<Proposal> {
+        let mut session = self.take_session().await?;
+        let proposal = session.propose(topic, value).await?;
+        self.session = Some(session);
+        Ok(proposal)
+    }
+
+    /// Returns the open session if its server is still the primary, and otherwise a new one.
+    async fn take_session(&mut self) -> sqlx::Result<Session> {
+        if let Some(mut session) = self.session.take()
+            && self.hosts.primary.get().is_none_or(|primary| session.server == Some(primary))
+            && let Ok(Ok(true)) = timeout(CHECK_MAX, accepts_writes(&mut session.connection)).await
+        {
+            return Ok(session);
+        }
+        let opened = self.hosts.with(|options| options.options(KEEP_ALIVE)).open(false).await?;
+        Ok(Session { connection: opened.connection, server: opened.primary, held: BTreeMap::new() })
+    }
+}
+
+impl Session {
+    async fn propose(&mut self, topic: &'static str, value: i32) -> sqlx::Result<Proposal> {
+        if self.held.get(topic) == Some(&value) {
+            return Ok(Proposal::Accepted);
+        }
+        let mut tx = self.connection.begin().await?;
+        let number: i32 = sqlx::query_scalar(TOPIC).bind(topic).fetch_one(&mut *tx).await?;
+        sqlx::query(ONE_AT_A_TIME).bind(number).execute(&mut *tx).await?;
+        if let Some(earlier) = self.held.remove(topic) {
+            sqlx::query(UNLOCK).bind(number).bind(earlier).execute(&mut *tx).await?;
+        }
+        let locked = sqlx::query(LOCK_IF_ALL_AGREE).bind(number).bind(value).fetch_optional(&mut *tx).await?;
+        tx.commit().await?;
+        if locked.is_none() {
+            return Ok(Proposal::Refused);
+        }
+        self.held.insert(topic, value);
+        Ok(Proposal::Accepted)
+    }
+}

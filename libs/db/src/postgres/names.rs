@@ -1,0 +1,71 @@
+//! Names of databases with a stray `/` or space.
+//!
+//! A shop's URL that ends with `/shop/` gives inventory the name `shop/_inventory`. The operator means `shop_inventory`. But
+//! up to version 0.3.0, the shop created the database with the stray character, and that one may have the shop's data.
+
+use anyhow::{Context as _, bail};
+use sqlx::{Connection as _, PgConnection};
+
+use super::hosts::Hosts;
+
+/// Returns the hosts with the database that `url` means: the one with the clean name, unless the other one exists.
+pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
+    let typed = hosts.database();
+    // Of a URL that ends with `//`, only the underscore has remained in the name.
+    let meant = if url.contains(&format!("//{typed}")) { clean(&format!("/{typed}")) } else { clean(typed) };
+    if meant == typed || meant.is_empty() {
+        return Ok(hosts);
+    }
+    let mut connection = match hosts.connect().await {
+        Err(error) if error.is_database_missing() => {
+            return Ok(hosts.with(|options| options.database(&meant)));
+        }
+        connected => connected.context("the name of the database has a stray / or space")?,
+    };
+    if all(&mut connection).await?.contains(&meant) {
+        bail!(
+            "the URL has a stray / or space, and the server has both {typed:?} and {meant:?}. To use {meant:?}, correct \
+             the URL. To use {typed:?}, rename or drop the other database"
+        );
+    }
+    connection.close().await?;
+    tracing::warn!(
+        database = typed,
+        "the URL has a stray / or space; this database exists, so the shop uses it"
+    );
+    Ok(hosts)
+}
+
+/// Fails if an earlier version has created the missing database `name` with a stray character.
+pub(super) async fn ensure_is_new(connection: &mut PgConnection, name: &str) -> anyhow::Result<()> {
+    let is_mistyped = |other: &String| other != name && clean(&format!("/{other}")) == name;
+    if let Some(other) = all(connection).await?.into_iter().find(is_mistyped) {
+        bail!(
+            "the database {name} is missing, but {other:?} exists: an earlier URL had a stray / or space. To keep its data, \
+             run `alter database {} rename to {}`, and do the same for the other services. Otherwise drop it",
+            quoted(&other),
+            quoted(name)
+        );
+    }
+    Ok(())
+}
+
+/// Returns the names that may have been in the shop's URL: `my_shop` and `my` for `my_shop_billing`.
+pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {
+    name.rmatch_indices('_').map(|(at, _)| &name[..at]).filter(|prefix| !prefix.is_empty())
+}
+
+/// Removes slashes and spaces around a name, and between a prefix and its underscore.
+pub(super) fn clean(name: &str) -> String {
+    let is_stray = |c: char| c == '/' || c.is_whitespace();
+    let parts = name.split('_').filter(|part| part.is_empty() || !part.chars().all(is_stray));
+    parts.map(|part| part.trim_matches(is_stray)).collect::<Vec<_>>().join("_")
+}
+
+pub(super) fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+async fn all(connection: &mut PgConnection) -> sqlx::Result<Vec<String>> {
+    sqlx::query_scalar("select datname::text from pg_database").fetch_all(connection).await
+}

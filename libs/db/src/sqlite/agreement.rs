@@ -1,0 +1,42 @@
+//! An [`Agreement`](crate::Agreement) on SQLite: each topic has a file beside the database, which contains the value.
+//!
+//! Each process that agrees has a shared lock on the file. Writing needs the exclusive lock, so only a process that is alone
+//! can change the value.
+
+use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt as _, path::PathBuf};
+
+use super::path::with_suffix;
+use crate::Proposal;
+
+pub(crate) struct FileLocks {
+    database: PathBuf,
+    held: BTreeMap<&'static str, (i32, File)>,
+}
+
+impl FileLocks {
+    pub(super) fn new(database: PathBuf) -> Self {
+        Self { database, held: BTreeMap::new() }
+    }
+
+    pub(crate) fn propose(&mut self, topic: &'static str, value: i32) -> io::Result<Proposal> {
+        if self.held.get(topic).is_some_and(|(held, _)| *held == value) {
+            return Ok(Proposal::Accepted);
+        }
+        self.held.remove(topic);
+        let path = with_suffix(&self.database.canonicalize()?, &format!("-{topic}"));
+        let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        if file.try_lock().is_ok() {
+            file.write_all_at(&value.to_be_bytes(), 0)?;
+            file.unlock()?;
+        }
+        // Also after its own write, a process must read: another one may have written between the two locks.
+        file.try_lock_shared()?;
+        let mut stored = [0; 4];
+        file.read_exact_at(&mut stored, 0)?;
+        if stored != value.to_be_bytes() {
+            return Ok(Proposal::Refused);
+        }
+        self.held.insert(topic, (value, file));
+        Ok(Proposal::Accepted)
+    }
+}
