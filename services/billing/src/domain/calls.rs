@@ -61,8 +61,13 @@ impl Request {
                 let captured_minor = entry.amount.amount_minor();
                 self.record(Payment { captured_minor, ..row }, Status::Captured).await
             }
-            Err("authorization-voided" | "authorization-not-found") => {
+            Err("authorization-voided") => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
+            }
+            // The gateway itself has issued this authorization, so it has read old data. `Voided` would revoke sold tickets.
+            Err("authorization-not-found") => {
+                tracing::warn!(payment.id = %self.id, "the card gateway does not find its authorization; the capture is repeated");
+                self.record_failure(row, Status::Capturing, PaymentError::Unknown).await
             }
             Err(_) => self.record_failure(row, Status::Capturing, PaymentError::Unknown).await,
         };

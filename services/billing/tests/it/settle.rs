@@ -237,3 +237,19 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_a
     assert_eq!(world.ledger("p-1").await, ONCE);
     world.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_that_reads_an_old_ledger_does_not_void_a_payment() {
+    let db = testkit::sqlite();
+    let world = World::start(&db).await;
+    let ledger = sqlx::SqlitePool::connect(&db.url_for("gateway")).await.expect("the ledger");
+    let edit = async |sql: &'static str| sqlx::raw_sql(sql).execute(&ledger).await.expect(sql);
+    assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
+
+    edit("update entry set reference = 'not-visible'").await;
+    assert_eq!(atomic(world.capture("p-1")).answer().await.problem(), (503, "payment-unknown"));
+    edit("update entry set reference = 'p-1'").await;
+    assert_eq!(atomic(world.capture("p-1")).final_answer().await.payment_status(), "captured");
+    assert_eq!(world.ledger("p-1").await, ONCE);
+    world.stop().await;
+}

@@ -43,7 +43,9 @@ impl Inventory {
         // The hold has ended before. That is an error only if its seats are sold.
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
-            _ => Ok(()),
+            Some(HoldStatus::Closed | HoldStatus::Released | HoldStatus::Expired) => Ok(()),
+            // This read is older than the write above. The hold may be sold, so checkout must not void its payment.
+            Some(HoldStatus::Placed) | None => Err(service_db::out_of_date().into()),
         }
     }
 

@@ -161,3 +161,15 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_a
     shop.stock("e").await.adds_up();
     shop.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_release_whose_read_contradicts_its_write_is_not_reported_as_done() {
+    /// The write finds nothing to do, as for a sold hold. The read finds no hold, as on an old primary.
+    const CONTRADICT: &str = "create trigger hidden before insert on hold begin select raise(ignore); end";
+    let db = testkit::sqlite();
+    let shop = Shop::open(&db, 1).await;
+    let file = sqlx::SqlitePool::connect(db.url()).await.expect("the database");
+    sqlx::raw_sql(CONTRADICT).execute(&file).await.expect("a trigger");
+    shop.release(0, "h").await.is_problem(503, "database-busy");
+    shop.close().await;
+}

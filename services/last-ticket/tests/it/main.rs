@@ -10,6 +10,7 @@
 //! | [`last_ticket`] | one seat and fifty buyers, again and again |
 //! | [`postgres`] | these three on PostgreSQL, also with other settings and with sessions that end |
 //! | [`cannot_write`] | a standby, a read-only database, a full disk |
+//! | [`switchover`] | PostgreSQL's standby is promoted during a sale |
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`processes`] | services as separate programs, killed in turn |
@@ -68,5 +69,6 @@ mod scene;
 mod secured;
 mod starts;
 mod support;
+mod switchover;
 mod three_locks;
 mod traces;
