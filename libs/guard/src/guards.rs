@@ -24,10 +24,12 @@ use crate::strategy::raft_global;
 use crate::strategy::redis::Redis;
 use crate::strategy::session::Sessions;
 use crate::strategy::transaction::LockedTransaction;
-use crate::{Entry, GuardError, WriteRule};
+use crate::{Entry, GuardError, ShopRun, WriteRule};
 
 /// The longest wait that the lock cluster accepts.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long a check of readiness waits for the admission of the instance.
+const READY_WITHIN: Duration = Duration::from_millis(500);
 
 /// The strategies of one service instance. Clones share the session and the mutexes.
 #[derive(Clone, Debug)]
@@ -99,6 +101,17 @@ impl Guards {
             self.consul = Some(Turns::new(Sessions::new(Consul::new(url, ttl).context("--consul-url")?)));
         }
         Ok(self)
+    }
+
+    /// From now on, uses the lock cluster only while all running instances on this database use the same one.
+    ///
+    /// # Errors
+    /// An instance with another cluster is running, or one of another `shop`.
+    pub async fn require_one_cluster(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
+        if self.raft.is_none() {
+            return Ok(());
+        }
+        self.cluster.admit(db, shop).await
     }
 
     /// Adds what the locks cost to the metrics of the instance.
@@ -241,7 +254,8 @@ impl Guards {
         if self.raft.is_none() {
             return Ok(());
         }
-        self.cluster.check().await.map_err(|error| error.to_string())
+        self.cluster.check().await.map_err(|error| error.to_string())?;
+        self.cluster.ensure_admitted(READY_WITHIN).await.map_err(|error| error.to_string())
     }
 
     /// Ends the session with the lock cluster, so that its locks are free at once.

@@ -28,6 +28,7 @@
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
+mod admission;
 mod args;
 mod client;
 mod cost;
@@ -40,6 +41,7 @@ mod passing;
 mod queue;
 mod strategy;
 
+pub use admission::ShopRun;
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 pub use client::Client;
 pub use default_strategy::ServerProbe;

@@ -44,7 +44,7 @@ const LAST_PAYMENTS: Duration = Duration::from_millis(500);
 /// cancelled.
 ///
 /// # Errors
-/// The address is taken, or the database cannot be reached.
+/// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(config, shutdown))
 }
@@ -64,6 +64,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, CALL_TIMEOUT)?;
     let guards = locks.guards(&service.instance);
+    guards.require_one_cluster(&db, None).await?;
     let payments = Payments {
         store: store::Store::new(db.clone()),
         gateway,

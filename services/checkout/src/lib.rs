@@ -90,7 +90,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
 /// cancelled.
 ///
 /// # Errors
-/// The address is taken, or the database cannot be reached.
+/// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(config, shutdown))
 }
@@ -98,6 +98,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let listener = service_kit::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
+    checkout.guards.require_one_cluster(&checkout.store.db, None).await?;
     let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = sold;
     let mut http = HttpService::new("checkout", &config.service.instance);

@@ -22,7 +22,7 @@ mod store;
 
 use std::time::Duration;
 
-use guard::{Guards, ServerProbe};
+use guard::{Guards, ServerProbe, ShopRun};
 use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
 use tokio_util::sync::CancellationToken;
 
@@ -40,16 +40,29 @@ const LAST_SECTIONS: Duration = Duration::from_millis(500);
 /// cancelled.
 ///
 /// # Errors
-/// The address is taken, or the database cannot be reached.
+/// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(config, shutdown))
+    start_in(None, config, shutdown)
 }
 
-async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
+/// Does the same as [`start`]. As a part of a whole `shop`, the instance refuses a database on which another shop is running.
+///
+/// # Errors
+/// Those of [`start`].
+pub fn start_in(shop: Option<ShopRun>, config: Config, shutdown: CancellationToken) -> Starting {
+    Box::pin(start_parts(shop, config, shutdown))
+}
+
+async fn start_parts(
+    shop: Option<ShopRun>,
+    config: Config,
+    shutdown: CancellationToken,
+) -> anyhow::Result<Running> {
     let Config { service, guard, hold_ttl, expiry_every } = config;
     let listener = service_kit::bind(service.listen)?;
     let store = Store::connect(&service.database_url).await?;
     let guards = guard.guards(&service.instance, store.highest_token().await?, store.db.clone())?;
+    guards.require_one_cluster(&store.db, shop).await?;
     let inventory = Inventory {
         store: store.clone(),
         guards: guards.clone(),

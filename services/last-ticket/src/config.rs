@@ -275,8 +275,16 @@ impl SuiteConfig {
         }
     }
 
+    /// Returns the database URL, unless it is empty.
+    pub(crate) fn server_url(&self) -> Option<&str> {
+        let url = self.database_url.as_deref().filter(|url| !url.trim().is_empty())?.trim_start();
+        // A space after a name stays: earlier versions have made it a part of their databases' names.
+        let may_have_name = url.starts_with("sqlite:") || url.replacen("://", "", 1).contains(['/', '?']);
+        Some(if may_have_name { url } else { url.trim_end() })
+    }
+
     fn service(&self, name: &str, instance: usize, port: u16) -> ServiceArgs {
-        let database_url = match self.database_url.as_deref().filter(|url| !url.trim().is_empty()) {
+        let database_url = match self.server_url() {
             Some(server) => service_db::per_service_url(server, name),
             None => service_db::sqlite_url(&self.data_dir.join(format!("{name}.db"))),
         };

@@ -29,6 +29,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures::future::{BoxFuture, join_all};
+use guard::ShopRun;
 use lock_node::{HostedNode, NodeConfig};
 use service_db::Db;
 use service_kit::{Running, Starting};
@@ -135,11 +136,13 @@ impl Suite {
         // the shop, which sells more under `raft`. The front door's thread answers more buyers when an event is sold out.
         let (inventory, front_door) = (self.start_thread("inventory")?, self.start_thread("front-door")?);
         let (main, stop) = (Handle::current(), || self.shutdown.clone());
+        // The lock of the data folder protects only the databases in that folder.
+        let shop = config.server_url().map(|_| ShopRun::random());
         // One after the other: the first instance of a service creates its database.
         let starts: [(&str, &Handle, Starting); 8] = [
             ("the gateway", &main, card_gateway::start(config.gateway(), stop())),
-            ("inventory-1", &inventory, inventory::start(config.inventory(0), stop())),
-            ("inventory-2", &inventory, inventory::start(config.inventory(1), stop())),
+            ("inventory-1", &inventory, inventory::start_in(shop, config.inventory(0), stop())),
+            ("inventory-2", &inventory, inventory::start_in(shop, config.inventory(1), stop())),
             ("billing-1", &main, billing::start(config.billing(0), stop())),
             ("billing-2", &main, billing::start(config.billing(1), stop())),
             ("checkout-1", &main, checkout::start(config.checkout(0), stop())),
@@ -178,8 +181,13 @@ impl Suite {
 /// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
 async fn check_stores(config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
-    let has_server = config.database_url.as_ref().is_some_and(|url| !url.trim().is_empty());
-    if has_server && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {
+    if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))
+    {
+        bail!(
+            "the database URL ends with a space: remove it. If the names of your files have this space, add a ? after it"
+        );
+    }
+    if config.server_url().is_some() && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {
         tracing::warn!(
             "PGDATABASE has no effect; for separate databases, end the shop's database URL with a name"
         );

@@ -16,12 +16,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use lock_client::{ClientConfig, Grant, LockClient, LockError};
+use service_db::Db;
 use service_kit::traces;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::sleep;
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
-use crate::GuardError;
+use crate::admission::{ADMITTED_WITHIN, Admission};
+use crate::{GuardError, ShopRun};
 
 /// How long a readiness check may take: longer than most elections.
 const CHECK_WITHIN: Duration = Duration::from_millis(1_800);
@@ -36,6 +38,7 @@ pub(crate) struct Cluster {
     has_batching_delay: bool,
     /// Connected at its first use.
     client: OnceCell<LockClient>,
+    admission: OnceCell<Admission>,
     /// When a majority last committed a command of this instance.
     answered_at: Mutex<Instant>,
     /// One waiting request checks the cluster for all.
@@ -72,6 +75,8 @@ impl LockService for Cluster {
                 error = self.silence(client) => return Err(error),
             };
             *self.answered_at() = Instant::now();
+            // After the grant, so that a cluster that is down is reported as that.
+            self.ensure_admitted(ADMITTED_WITHIN).await?;
             Ok(Box::new(grant) as Box<dyn HeldLock>)
         })
     }
@@ -93,6 +98,7 @@ impl Cluster {
             config,
             has_batching_delay: false,
             client: OnceCell::new(),
+            admission: OnceCell::new(),
             answered_at: Mutex::new(Instant::now()),
             checking: Semaphore::new(1),
         }
@@ -105,6 +111,17 @@ impl Cluster {
 
     pub(crate) fn with_batching_delay(self) -> Self {
         Self { has_batching_delay: true, ..self }
+    }
+
+    pub(crate) async fn admit(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
+        self.admission.get_or_try_init(|| Admission::start(&self.config, db, shop)).await.map(drop)
+    }
+
+    pub(crate) async fn ensure_admitted(&self, within: Duration) -> Result<(), GuardError> {
+        match self.admission.get() {
+            Some(admission) => admission.ensure(within).await,
+            None => Ok(()),
+        }
     }
 
     /// Completes when the cluster has committed nothing for [`SILENCE_MAX`]. An acquire alone cannot tell a long queue from a
@@ -147,6 +164,9 @@ impl Cluster {
     pub(crate) async fn close(&self) {
         if let Some(client) = self.client.get() {
             client.close().await;
+        }
+        if let Some(admission) = self.admission.get() {
+            admission.end();
         }
     }
 }

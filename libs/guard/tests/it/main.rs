@@ -1,5 +1,6 @@
 //! The strategies as a service uses them.
 
+mod admission;
 mod cluster;
 mod contract;
 mod local;

@@ -1,5 +1,6 @@
 //! A start either ends with a shop that sells, or is refused with the cause.
 
+mod databases;
 mod folders;
 mod ports;
 mod strategies;

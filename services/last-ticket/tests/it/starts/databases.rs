@@ -1,0 +1,51 @@
+//! Only one shop at a time runs on a database.
+
+use sqlx::PgPool;
+use testkit::eventually;
+use tokio::process::Command;
+
+use super::{buy, refusal};
+use crate::support::door::WITHIN;
+use crate::support::{Door, free_ports, program};
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
+    const LOCKS: &str = "select from pg_locks join pg_database on oid = database
+        where datname = current_database() and locktype = 'advisory' and mode = 'ShareLock' having count(*) = 4";
+    let Some(db) = testkit::postgres().await else { return };
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let command = |folder: &str, ports: &_| {
+        let mut command = program::command(&dir.path().join(folder), ports);
+        command.env("DATABASE_URL", db.url());
+        command
+    };
+    let mut first = program::spawn(command("first", &ports), &ports).await;
+    Door::at(&ports).event("gala", 10).await;
+
+    // A copy of a data folder has the same id of its lock cluster.
+    first.kill().await;
+    assert!(
+        Command::new("cp").args(["-a", "first", "copy"]).current_dir(&dir).status().await.unwrap().success()
+    );
+    let mut first = program::spawn(command("first", &ports), &ports).await;
+
+    // As after a restart of the server, or a switchover.
+    db.end_sessions().await;
+    let inventory = PgPool::connect(&db.url_for("inventory")).await.unwrap();
+    eventually(WITHIN, "two locks of each instance", async || {
+        sqlx::query(LOCKS).fetch_one(&inventory).await.ok()
+    })
+    .await;
+
+    let refuses = async |folder: &str| {
+        let why = refusal(&mut command(folder, &free_ports())).await;
+        assert!(why.contains("another shop is running on this database"), "{why}");
+    };
+    tokio::join!(refuses("second"), refuses("copy"));
+
+    // To the database, this is a shop that has lost its lock data.
+    first.kill().await;
+    let _second = program::spawn(command("second", &ports), &ports).await;
+    buy(&Door::at(&ports), "ana").await;
+}
