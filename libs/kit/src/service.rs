@@ -21,7 +21,7 @@ use axum::{
 use serde_json::json;
 use utoipa::openapi::{OpenApi, RefOr};
 
-use self::around::around;
+pub use self::around::around;
 use self::layers::{Layers, complete_problem};
 pub use crate::traces::TRACEPARENT;
 use crate::{faults::Faults, health::Checks, metrics::Metrics, problem::Problem, profile};

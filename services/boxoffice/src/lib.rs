@@ -71,12 +71,15 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let shop = shop.authorized(config.presenter.authorization()?);
     let state = AppState::new(&config, shutdown.clone())?;
     let stage = Stage::new(state.clone(), shop);
+    let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
+    let known_input = http::KnownInput::of(&document);
     let router = HttpService::new("boxoffice", &config.instance)
         .ready_if("suite", state.clone(), |state| async move {
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
         })
-        .router(http::router(state.clone(), stage.clone(), page, token));
+        .router((routes, document));
+    let router = known_input.report_others(router);
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
     let door = service_kit::serve(listener, router, config.hosts, shutdown).also(prober);
     Ok(stage.start_workers(door))

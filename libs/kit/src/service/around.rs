@@ -10,15 +10,16 @@ use tower::{Layer, Service, layer::layer_fn};
 
 /// Calls `before` with each request. `before` returns a function, which is called with the response. If the client
 /// disconnects first, that function is dropped without a call.
-pub(super) fn around<S, Before, After>(before: Before) -> impl Layer<S, Service = Around<S, Before>> + Clone
+pub fn around<S, Before, After>(before: Before) -> impl Layer<S, Service = Around<S, Before>> + Clone
 where
     Before: Fn(&mut Request) -> After + Clone,
 {
     layer_fn(move |inner| Around { inner, before: before.clone() })
 }
 
+/// The service that [`around`] creates.
 #[derive(Clone)]
-pub(super) struct Around<S, Before> {
+pub struct Around<S, Before> {
     inner: S,
     before: Before,
 }

@@ -2,11 +2,13 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use service_kit::Problem;
+use service_kit::{Problem, extract};
 use ticketing_types::EventId;
 use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList};
 
+use super::ignored::Parsed;
 use crate::state::AppState;
+use crate::upstream;
 
 /// List events in pages, the newest first.
 ///
@@ -42,7 +44,14 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    state.inventory().forward(request).await
+    let request = upstream::copy(request).await?;
+    // Not repeatable: without an id, a copy of the request would create a second event.
+    let response = state.inventory().send(&request, false).await?;
+    Ok(match extract::parse::<Parsed<CreateEvent>>(&request.body) {
+        Ok(Parsed(_, ignored)) => ignored.attach_to(response),
+        // Inventory has explained the error.
+        Err(_) => response,
+    })
 }
 
 /// Show an event with its stock.

@@ -5,6 +5,7 @@ mod breakpoints;
 mod docs;
 mod events;
 mod faults;
+mod ignored;
 mod locks;
 mod log;
 mod openapi;
@@ -23,6 +24,7 @@ use utoipa::{IntoParams, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+pub(crate) use self::ignored::KnownInput;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};
@@ -58,6 +60,7 @@ pub(crate) fn router(
         .routes(routes!(topology))
         .routes(routes!(audit::show))
         .routes(routes!(audit::statements))
+        .routes(routes!(audit::show_shop))
         .routes(routes!(events::strategies))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))

@@ -23,6 +23,8 @@ const PRESENTER: &str = "presenter";
         title = "Last Ticket",
         description = "The front door of the shop. Execute the examples from the top: create the event, buy a ticket, then \
                        read the audit. If the shop has a presenter's token, enter it under **Authorize** first.\n\n\
+                       If a request has a query parameter or a field that the shop ignores, the response names it in \
+                       the header `Ignored-Input`, as in `?cursor, /resell`.\n\n\
                        The services behind the front door have [their own documents](/docs/services/)."
     ),
     tags(

@@ -13,6 +13,7 @@ use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
 use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
 
+use super::ignored::{Ignored, Parsed};
 use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
 use crate::upstream;
@@ -60,14 +61,16 @@ pub(super) async fn buy(
 
     // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the sale for phones).
     //    An invalid body is sent as it is, and checkout explains the error.
-    if let Ok(BuyTickets { items: cart, .. }) = extract::parse(&request.body) {
+    let mut ignored = Ignored::default();
+    if let Ok(Parsed(BuyTickets { items: cart, .. }, unknown_fields)) = extract::parse(&request.body) {
         stage.admit(&cart)?;
         add_room_strategies(&mut request.headers, &cart);
+        ignored = unknown_fields;
     }
 
     // 2. Send the request to checkout. It may be sent twice only with a key, by which checkout recognizes the copy.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
-    let response = state.checkout().send(&request, is_repeatable).await?;
+    let response = ignored.attach_to(state.checkout().send(&request, is_repeatable).await?);
 
     // 3. Show a new sale on the pages. The stored answer to a retry is not a new sale.
     let is_new_sale =

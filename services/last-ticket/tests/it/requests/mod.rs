@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`bad_input`] | invalid requests |
 //! | [`typed_input`] | requests as people write them |
+//! | [`ignored`] | parameters and fields that the shop does not know |
 //! | [`keys`] | the `Idempotency-Key` |
 //! | [`carts`] | carts with the same events in opposite orders |
 //! | [`limit`] | one buyer, many purchases, a limit |
 
 mod bad_input;
 mod carts;
+mod ignored;
 mod keys;
 mod limit;
 mod typed_input;

@@ -1,0 +1,83 @@
+//! The header `Ignored-Input` names what a request has sent without an effect, and nothing else.
+
+use reqwest::Method;
+use serde_json::json;
+
+use crate::support::SharedSuite;
+use crate::support::door::{cart, send};
+
+const HEADER: &str = "ignored-input";
+
+#[tokio::test]
+async fn unknown_parameters_are_named_within_the_limits() {
+    let suite = SharedSuite::join().await;
+    let (long, shortened) =
+        (format!("/v1/events?{}", "é".repeat(99)), format!("?{}...", "%C3%A9".repeat(31)));
+    for (path, named) in [
+        ("/v1/events?cursor=secret&limit=1&cursor=2", Some("?cursor")),
+        ("/v1/events?%6Cimit=1&prefix=a&", None),
+        ("/v1/locks?prefix=a&limit=1&Limit=2", Some("?Limit")),
+        ("/v1/events?a,%0D%0A%1B%FF=1", Some("?a%2C%0D%0A%1B%EF%BF%BD")),
+        ("/v1/events?a&b&c&d&e&f&g&h&i&j", Some("?a, ?b, ?c, ?d, ?e, ?f, ?g, ?h, ?i, ?j")),
+        ("/v1/events?a&b&c&d&e&f&g&h&i&j&k&l", Some("?a, ?b, ?c, ?d, ?e, ?f, ?g, ?h, ?i, ?j, ...")),
+        (long.as_str(), Some(shortened.as_str())),
+        ("/buy?lang=es", None),
+    ] {
+        assert_eq!(suite.door.get(path).await.is(200).header(HEADER), named, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn unknown_fields_are_named_and_the_request_is_executed() {
+    let suite = SharedSuite::join().await;
+    let door = &suite.door;
+    let event = json!({ "id": "ignored", "name": "Gala", "capacity": 5, "maxPerBuyer": 2,
+        "price": { "amount_minor": 1, "currency": "EUR", "a/b": {} }, "resell": true });
+    assert_eq!(
+        door.post("/v1/events?dry", &event).await.is(201).header(HEADER),
+        Some("?dry, /price/a~1b, /resell")
+    );
+
+    let mut order = cart("ignacio", "card_ok", &["ignored"]);
+    let sale = send(door.purchase("usual", &order)).await.is(201);
+    assert_eq!(sale.header(HEADER), None);
+    order["items"][0]["seat"] = json!("A1");
+    for (key, status) in [("new", 201), ("usual", 201), ("over-the-limit", 422)] {
+        assert_eq!(
+            send(door.purchase(key, &order)).await.is(status).header(HEADER),
+            Some("/items/0/seat"),
+            "{key}"
+        );
+    }
+
+    let cancel = format!("/v1/purchases/{}/cancel", sale.body["id"].as_str().unwrap());
+    assert_eq!(door.post(&cancel, &json!({ "quantity": 1 })).await.header(HEADER), Some("body"));
+    assert_eq!(door.cancel(&sale.body["id"]).await.header(HEADER), None);
+}
+
+#[tokio::test]
+async fn each_route_names_an_unknown_parameter_and_names_or_refuses_an_unknown_field() {
+    let suite = SharedSuite::join().await;
+    let document = suite.door.get("/openapi.json").await.body;
+    for (path, operations) in document["paths"].as_object().unwrap() {
+        for (method, operation) in operations.as_object().unwrap() {
+            let mut body = operation["requestBody"]["content"]["application/json"]["example"].clone();
+            let reads_body = body.is_object();
+            body["odd"] = json!(1);
+            let path = path.replace("{point}", "inventory.after-hold").replace("{name}", "inventory.ana");
+            let path = path.replace(['{', '}'], "") + "?odd=1";
+            let method: Method = method.to_uppercase().parse().unwrap();
+            // Not `send`: the body of a stream has no end.
+            let response = suite.door.request(method.clone(), &path).json(&body).send().await.unwrap();
+            let named = response.headers().get(HEADER).expect(&path).clone();
+            let expected = if !reads_body {
+                "?odd, body"
+            } else if response.text().await.unwrap().contains("unknown field `odd`") {
+                "?odd"
+            } else {
+                "?odd, /odd"
+            };
+            assert_eq!(named, expected, "{method} {path}");
+        }
+    }
+}
