@@ -44,7 +44,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
         {
             describe_goose()
         }
-        Command::Sale(args) => until_signal(loadtest::sale::run(*args)),
+        Command::Sale(args) => block_on(loadtest::sale::run(*args)),
         Command::Throughput(args) => {
             goose_k6::keep_ctrl_c_from_goose();
             until_signal(loadtest::throughput::run(&args))
@@ -67,11 +67,15 @@ fn describe_goose() -> anyhow::Result<u8> {
 }
 
 fn until_signal(measure: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
-    // One thread is enough for all buyers, and leaves more of the machine to the shop.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("cannot start the runtime")?.block_on(async {
+    block_on(async {
         let shutdown = shutdown::on_signal()?;
         // Dropping the measurement stops the shop that it started.
         shutdown.run_until_cancelled(measure).await.context("interrupted")?
     })
+}
+
+fn block_on(measure: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
+    // One thread is enough for all buyers, and leaves more of the machine to the shop.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("cannot start the runtime")?.block_on(measure)
 }

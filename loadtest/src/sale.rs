@@ -4,12 +4,13 @@
 //! After goose's metrics come the audit of all events and the verdict, as in `loadtest compare`.
 
 mod schedule;
+mod signals;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use buyers::{Plan, Progress, RunId, judge, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
@@ -18,6 +19,7 @@ use kit_output::{errln, out, outln};
 use service_kit::input::without_password;
 use ticketing_types::plural;
 
+use self::signals::Signals;
 use crate::attack::{self, Purchases};
 use crate::cli::SaleArgs;
 use crate::quiet::Quiet;
@@ -33,7 +35,7 @@ const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(
 /// What all users share.
 struct Sale {
     plan: Plan,
-    next_buyer: AtomicU32,
+    next_buyer: Arc<AtomicU32>,
     purchases: Purchases,
 }
 
@@ -49,7 +51,18 @@ impl Sale {
 }
 
 /// Runs the sale and the audit, and returns the exit status.
-pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
+pub async fn run(args: SaleArgs) -> anyhow::Result<u8> {
+    let signals = Signals::watch().context("cannot watch for signals")?;
+    let next_buyer = Arc::new(AtomicU32::new(0));
+    // Dropping the sale stops the shop that it started.
+    tokio::select! {
+        biased;
+        () = signals.interruption(&next_buyer) => bail!("interrupted"),
+        status = sell_and_audit(args, Arc::clone(&next_buyer)) => status,
+    }
+}
+
+async fn sell_and_audit(mut args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyhow::Result<u8> {
     let goose = &args.goose;
     if goose.list || goose.scenarios_list || goose.version || goose.render_report.is_some() {
         // With these options goose sends no buyer, so it needs no shop.
@@ -84,7 +97,7 @@ pub async fn run(mut args: SaleArgs) -> anyhow::Result<u8> {
         config.iterations.filter(|&n| n > 0).zip(config.users).map(|(n, users)| n.saturating_mul(users));
 
     let purchases = Purchases::new(&target.shop, plan.request_timeout);
-    let sale = Arc::new(Sale { plan: plan.clone(), next_buyer: AtomicU32::new(0), purchases });
+    let sale = Arc::new(Sale { plan: plan.clone(), next_buyer, purchases });
     let shared = Arc::clone(&sale);
     let buy = Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&shared).buy(user))));
     let mut metrics = GooseMetrics::default();

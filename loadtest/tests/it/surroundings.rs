@@ -11,45 +11,60 @@ use crate::{command, loadtest, report, run};
 
 const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 0";
 
-/// Sends a signal when goose has started, and returns the exit status when `loadtest` and its shop have ended.
-async fn status_after(signal: &str, words: &str) -> Option<i32> {
+/// Sends a signal when goose has started. When `loadtest` and its shop have ended, returns the exit status and the error.
+async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
     let out = tempfile::tempdir().unwrap();
     let script =
         "import { sleep } from 'k6'; export default () => { console.log('has begun'); sleep(600); };";
     std::fs::write(out.path().join("sleep.js"), script).unwrap();
     let mut command = command(words, out.path());
     command.env("TMPDIR", out.path()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut process = command.spawn().unwrap();
+    let mut process = command.env("RUST_LOG", "goose=info").spawn().unwrap();
     let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
-    let has_started = |line: String| line.contains("has begun") || line.starts_with("round 1/");
+    let has_started =
+        |line: String| ["has begun", "round 1/100", "currently idle"].iter().any(|sign| line.contains(sign));
     while !has_started(log.next_line().await.unwrap().expect("goose starts")) {}
     let kill = format!("kill -s {signal} {}", process.id().unwrap());
     assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
     // The shop writes to the same pipe, so the pipe stays open while the shop runs.
-    let closed = async { while log.next_line().await.unwrap().is_some() {} };
+    let mut error = String::new();
+    let closed = async {
+        while let Some(line) = log.next_line().await.unwrap() {
+            error += line.strip_prefix("loadtest: ").unwrap_or_default();
+        }
+    };
     tokio::time::timeout(Duration::from_secs(60), closed).await.expect("all processes end");
-    process.wait().await.unwrap().code()
+    (process.wait().await.unwrap().code(), error)
 }
 
 #[tokio::test]
 async fn the_shop_ends_when_the_load_test_is_killed() {
-    assert_eq!(status_after("KILL", "sale --users 1").await, None);
+    assert_eq!(end_after("KILL", "sale --users 1").await.0, None);
 }
 
 #[tokio::test]
 async fn the_shop_ends_when_a_comparison_with_a_script_is_interrupted() {
-    assert_eq!(status_after("INT", "compare --script sleep.js").await, Some(3));
+    assert_eq!(end_after("INT", "compare --script sleep.js").await.0, Some(3));
 }
 
 #[tokio::test]
 async fn a_run_that_is_cut_short_gives_status_3() {
-    let check = async |words: &str, signal| {
+    let check = async |words: &str, signal, error: &str| {
         let toy = ToyShop::start(None).await;
-        let status = status_after(signal, &format!("{words} --target {}", toy.base())).await;
-        assert_eq!(status, Some(3), "{words}, {signal}");
+        let end = end_after(signal, &format!("{words} --target {}", toy.base())).await;
+        assert_eq!(end, (Some(3), error.to_owned()), "{words}, {signal}");
     };
     let (sale, compare) = ("sale --users 1 --run-time 10m", &format!("{SMALL} --rounds 100"));
-    tokio::join!(check(sale, "INT"), check(sale, "TERM"), check(compare, "INT"), check(compare, "TERM"));
+    let sale_before_its_first_buyer =
+        format!("{sale} --no-autostart --telnet-host 127.0.0.1 --telnet-port {}", testkit::free_ports(1)[0]);
+    tokio::join!(
+        // This error comes after the audit.
+        check(sale, "INT", "the sale was stopped before its end"),
+        check(sale, "TERM", "interrupted"),
+        check(&sale_before_its_first_buyer, "INT", "interrupted"),
+        check(compare, "INT", "interrupted"),
+        check(compare, "TERM", "interrupted"),
+    );
 }
 
 #[tokio::test]
