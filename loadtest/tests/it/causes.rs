@@ -42,7 +42,11 @@ impl Programs {
             };
             let words =
                 |at| format!("{service} {} {calls} {}", database(service), flags(service, at, &clusters));
-            urls.push([shop.serve(&words(0)).await, shop.serve(&words(1)).await].join(","));
+            let first = shop.serve(&words(0)).await;
+            if words(0).contains(&clusters[0]) && words(1).contains(&clusters[1]) {
+                shop.forget_lock_cluster(service).await;
+            }
+            urls.push([first, shop.serve(&words(1)).await].join(","));
         }
         let services =
             format!("--inventory-urls {} --billing-urls {} --checkout-urls {}", urls[0], urls[1], urls[2]);
@@ -51,6 +55,14 @@ impl Programs {
             .await;
         testkit::wait_ready(READY_WITHIN, &shop.door).await;
         shop
+    }
+
+    /// An instance refuses to work beside one with another lock cluster, which it finds through a file. These tests need a
+    /// lock that is broken in this way, so they delete the file.
+    async fn forget_lock_cluster(&self, service: &str) {
+        let file = self.folder.path().join(format!("{service}.db-lock-cluster"));
+        let delete = async || std::fs::remove_file(&file).ok();
+        testkit::eventually(READY_WITHIN, "the first instance to name its lock cluster", delete).await;
     }
 
     async fn serve(&mut self, words: &str) -> String {
