@@ -3,14 +3,15 @@
 //! goose starts the users, sends their requests and counts them. [`Purchases`] keeps each answer for the judge. [`burst`]
 //! is the attack in which all buyers send at the same moment; `loadtest sale` has its own.
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock};
 use std::time::{Duration, Instant};
 
-use anyhow::{anyhow, ensure};
+use anyhow::anyhow;
 use buyers::{Answer, Burst, Order, Phase, Plan, Progress, Record, Shop};
 use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
+use kit_output::errln;
 use service_kit::input::without_password;
 use tokio::sync::Barrier;
 
@@ -21,12 +22,19 @@ pub(crate) struct Purchases {
     shop: Shop,
     timeout: Duration,
     first_sent: OnceLock<Instant>,
+    says_shop_is_down: Once,
     records: Mutex<Vec<Record>>,
 }
 
 impl Purchases {
     pub(crate) fn new(shop: &Shop, timeout: Duration) -> Self {
-        Self { shop: shop.clone(), timeout, first_sent: OnceLock::new(), records: Mutex::default() }
+        Self {
+            shop: shop.clone(),
+            timeout,
+            first_sent: OnceLock::new(),
+            says_shop_is_down: Once::new(),
+            records: Mutex::default(),
+        }
     }
 
     /// Sends an order once, as this user of goose, and records the answer.
@@ -48,6 +56,11 @@ impl Purchases {
         let mut response = user.request(request).await?;
         let answer = Answer::read(response.response).await;
         self.records().push(Record::new(order, attempt, since_first, sent.elapsed(), answer.clone()));
+        if answer.slug.as_deref() == Some("connection-refused") {
+            self.says_shop_is_down.call_once(|| {
+                errln!("the shop refuses connections; the run waits a few minutes for its restart");
+            });
+        }
         // goose judges by the status alone. But "sold out" serves a buyer, and "202, not finished" does not.
         if answer.is_final() {
             user.set_success(&mut response.request)?;
@@ -99,7 +112,6 @@ pub(crate) async fn burst(
     config.quiet = 1;
     let _quiet = Quiet::begin()?;
     let metrics = run(config, scenario!("buyer").register_transaction(buy)).await?;
-    ensure!(!goose::is_killswitch_triggered(), "interrupted");
     let requests: usize =
         metrics.requests.values().map(|counts| counts.success_count + counts.fail_count).sum();
     Ok((crowd.purchases.finish(), requests as u64))
@@ -137,7 +149,6 @@ impl Crowd {
 
 /// Runs goose. A missed threshold is not an error: the metrics name it.
 pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> anyhow::Result<GooseMetrics> {
-    ensure!(!goose::is_killswitch_triggered(), "interrupted");
     // goose opens its telnet controller by default. The WebSocket controller already needs `--websocket`.
     let needs_controller = config.no_autostart && !config.websocket;
     config.no_telnet |= config.telnet_host.is_none() && config.telnet_port.is_none() && !needs_controller;

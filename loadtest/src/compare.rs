@@ -8,7 +8,7 @@ mod rounds;
 mod scripted;
 
 use anyhow::Context as _;
-use buyers::{RoundReport, StrategyReport, judge};
+use buyers::{StrategyReport, judge};
 use kit_output::out;
 use service_kit::Machine;
 use ticketing_types::plural;
@@ -107,8 +107,5 @@ fn settings(args: &CompareArgs, target: &str) -> String {
 
 /// Whether the median round needed longer than this to serve 99 of 100 buyers, or did not serve that many.
 fn misses_p99(side: &StrategyReport, max_ms: f64) -> bool {
-    let p99_ms = |round: &RoundReport| {
-        if round.unserved * 100 > round.buyers { f64::INFINITY } else { round.latency_ms.p99 }
-    };
-    buyers::stats::median(side.rounds.iter().map(p99_ms)) > max_ms
+    !side.rounds.is_empty() && side.medians.served_within_ms.p99.is_none_or(|ms| ms > max_ms)
 }

@@ -65,9 +65,10 @@ impl Threshold {
         }
     }
 
-    /// Returns the threshold and the real number, if the report misses it.
+    /// Returns the threshold and the real number, if the report misses it. Without an audit, there is no number.
     pub(crate) fn missed_by(&self, report: &RoundReport) -> Option<String> {
         match self {
+            _ if !report.is_counted() => None,
             Self::Count((name, of), operator, limit) if !operator.holds(of(report) as f64, *limit as f64) => {
                 Some(format!("{name} {} {limit}, it was {}", operator.symbol, of(report)))
             }

@@ -16,7 +16,7 @@ use ticketing_types::audit::{AuditReport, Invariant};
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
-use crate::stats::{Percentiles, median};
+use crate::stats::{Percentiles, ServedWithin, median};
 use crate::{
     Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict,
     storm,
@@ -80,6 +80,7 @@ fn report(evidence: &Evidence, promises: Promises, checks: BTreeMap<String, Inva
         outcomes: outcomes(&burst.records),
         wall_ms: seconds * 1000.0,
         purchases_per_s: if seconds > 0.0 { served as f64 / seconds } else { 0.0 },
+        served_within_ms: ServedWithin::of(buyers.values().copied()),
         latency_ms: Percentiles::of(buyers.into_values().flatten()),
         lock_wait_ms: Percentiles::of(
             burst.records.iter().filter_map(|r| r.answer.timings).map(|t| t.lock_wait_ms),
@@ -154,6 +155,7 @@ fn medians(rounds: &[RoundReport]) -> Medians {
     let of = |number: fn(&RoundReport) -> f64| median(rounds.iter().map(number));
     let prices: Vec<LockPrice> = rounds.iter().filter_map(|round| round.lock_price).collect();
     let price = |phase: fn(&LockPrice) -> f64| median(prices.iter().map(phase));
+    let within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
     Medians {
         purchases_per_s: of(|r| r.purchases_per_s),
         latency_ms: Percentiles {
@@ -161,6 +163,11 @@ fn medians(rounds: &[RoundReport]) -> Medians {
             p95: of(|r| r.latency_ms.p95),
             p99: of(|r| r.latency_ms.p99),
             max: of(|r| r.latency_ms.max),
+        },
+        served_within_ms: ServedWithin {
+            p50: within(|r| r.served_within_ms.p50),
+            p95: within(|r| r.served_within_ms.p95),
+            p99: within(|r| r.served_within_ms.p99),
         },
         lock_price: (!prices.is_empty()).then(|| LockPrice {
             waiting: price(|p| p.waiting),

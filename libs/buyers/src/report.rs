@@ -8,7 +8,7 @@ use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
 use crate::LockPrice;
-use crate::stats::Percentiles;
+use crate::stats::{Percentiles, ServedWithin};
 
 /// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
@@ -102,8 +102,11 @@ pub struct RoundReport {
     pub wall_ms: f64,
     /// Buyers served per second: they got a ticket or a refusal. A 503 does not count.
     pub purchases_per_s: f64,
-    /// Time from a buyer's first request to the ticket or the refusal.
+    /// Time from a buyer's first request to the ticket or the refusal, of the buyers who were served.
     pub latency_ms: Percentiles,
+    /// The same time of all buyers.
+    #[serde(default)]
+    pub served_within_ms: ServedWithin,
     /// Time in the queues of locks.
     pub lock_wait_ms: Percentiles,
     /// The price of inventory's lock, if the strategy has one and the counters could be read.
@@ -161,8 +164,11 @@ pub struct StormReport {
 pub struct Medians {
     /// Buyers served per second.
     pub purchases_per_s: f64,
-    /// Time from a buyer's first request to the ticket or the refusal.
+    /// Time from a buyer's first request to the ticket or the refusal, of the buyers who were served.
     pub latency_ms: Percentiles,
+    /// The same time of all buyers.
+    #[serde(default)]
+    pub served_within_ms: ServedWithin,
     /// The price of the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockPrice>,

@@ -218,6 +218,11 @@ impl Shop {
         }
     }
 
+    /// Whether the front door gives no response at this moment.
+    pub async fn is_silent(&self) -> bool {
+        self.http.get(format!("{}/healthz", self.base)).timeout(TIMEOUT).send().await.is_err()
+    }
+
     /// Whether the shop says that it has no faults. It then ignores the fault of a purchase.
     pub async fn ignores_faults(&self) -> bool {
         let faults = self.get::<serde_json::Value>("reading the faults", "/v1/faults").await;

@@ -26,6 +26,25 @@ impl Percentiles {
     }
 }
 
+/// The milliseconds within which half, 95 of 100 and 99 of 100 of all buyers were served. A time is missing if fewer
+/// buyers than that were served.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[expect(missing_docs, reason = "explained above")]
+pub struct ServedWithin {
+    pub p50: Option<f64>,
+    pub p95: Option<f64>,
+    pub p99: Option<f64>,
+}
+
+impl ServedWithin {
+    /// Takes the time of each buyer, or `None` for a buyer who was not served.
+    pub fn of(buyers: impl IntoIterator<Item = Option<f64>>) -> Self {
+        let all = Percentiles::of(buyers.into_iter().map(|ms| ms.unwrap_or(f64::INFINITY)));
+        let finite = |ms: f64| ms.is_finite().then_some(ms);
+        Self { p50: finite(all.p50), p95: finite(all.p95), p99: finite(all.p99) }
+    }
+}
+
 /// Returns the middle value; 0 if there are none.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     Percentiles::of(values).p50
@@ -42,5 +61,11 @@ mod tests {
         assert_eq!(Percentiles::of([7.0]).p99, 7.0);
         assert_eq!(Percentiles::of([]), Percentiles::default());
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
+    }
+
+    #[test]
+    fn a_buyer_who_was_not_served_counts_as_the_slowest() {
+        let within = ServedWithin::of((1..=100).map(|ms| (ms <= 95).then_some(f64::from(ms))));
+        assert_eq!(within, ServedWithin { p50: Some(50.0), p95: Some(95.0), p99: None });
     }
 }

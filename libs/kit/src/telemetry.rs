@@ -13,8 +13,9 @@ use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
 /// logs that once, so openraft's own messages are left out. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
-/// What a program logs that people run on a terminal.
-pub const QUIET_FILTER: &str = "warn,openraft=off";
+/// What a program logs that people run on a terminal. goose warns of each request without a response; the reports of the
+/// load test count these.
+pub const QUIET_FILTER: &str = "warn,openraft=off,goose::goose=error";
 
 /// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
 pub fn init(args: &TelemetryArgs) {

@@ -121,7 +121,7 @@ impl Runner<'_, '_> {
             }
             Err(Ended::Threw(exception)) => {
                 test.counts.thrown.fetch_add(1, Relaxed);
-                test.log("ERRO", exception);
+                test.log_failure("ERRO", exception);
             }
             _ => {}
         }

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
@@ -21,6 +21,9 @@ use crate::meeting::{Event, Meetings, Scenario};
 use crate::metrics::{BuiltIn, Metrics};
 use crate::options::Options;
 use crate::sources::Sources;
+
+/// Failed requests and exceptions that are logged under a [`Hook`].
+const FAILURES_LOGGED_MAX: usize = 10;
 
 pub(crate) struct Test {
     pub(crate) args: RunArgs,
@@ -45,6 +48,7 @@ pub(crate) struct Test {
     stopped: OnceLock<Failure>,
     threads: Mutex<Vec<Thread>>,
     warnings: Mutex<HashSet<String>>,
+    failures: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -80,6 +84,7 @@ impl Test {
             stopped: OnceLock::new(),
             threads: Mutex::default(),
             warnings: Mutex::default(),
+            failures: AtomicUsize::new(0),
         }
     }
 
@@ -170,6 +175,16 @@ impl Test {
 
     pub(crate) fn log(&self, level: &str, message: impl Display) {
         self.print(&format!("{level}[{:04}] {message}\n", self.elapsed().as_secs()));
+    }
+
+    /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own report, which
+    /// would be lost among thousands of equal lines if the server stops.
+    pub(crate) fn log_failure(&self, level: &str, message: impl Display) {
+        if self.hook.is_none() || self.failures.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
+            self.log(level, message);
+        } else {
+            self.warn("further failed requests and exceptions are not logged".to_owned());
+        }
     }
 
     /// Logs a warning about the script once, however many VUs have the same one.

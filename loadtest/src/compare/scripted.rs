@@ -23,7 +23,6 @@ use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
-use self::events::EVENTS_MAX;
 use self::traffic::Traffic;
 use self::verdict::Added;
 use crate::cli::CompareArgs;
@@ -107,16 +106,11 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
         probed => probed?,
     }
     let (outcome, traffic) = play(args, script, &target.shop, &plan).await?;
-    let (events, is_complete) = traffic.events.audit().await;
+    let (events, why_incomplete) = traffic.events.audit().await;
     let (seen, added) = (traffic.seen(), Added::to(&events));
+    let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
     let doubts = [
-        (
-            !is_complete,
-            format!(
-                "an audit is missing, purchases have not ended, or there are more than {EVENTS_MAX} events"
-            ),
-        ),
         (
             seen.elsewhere > 0,
             format!(
@@ -129,7 +123,8 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
             format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")),
         ),
     ];
-    let mut notes = seen.answers.doubts(added.sold);
+    let mut notes = Vec::from_iter(why_incomplete);
+    notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
     notes.extend(doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)));
     let money = plan.charge_strategy().promises() && !seen.risks_money;
     let promises = Promises { seats: strategy.promises(), purchases: money, charges: money };
@@ -145,7 +140,6 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     }
     let script_passed = outcome.failure.is_none();
     notes.extend(outcome.failure.map(|failure| failure.message));
-    let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
     Ok(Run {
         strategy,
         verdict,
@@ -176,8 +170,15 @@ async fn play(
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
     std::thread::spawn(move || done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));
     let outcome = outcome.await?;
-    if let Some(failure) = &outcome.failure {
-        ensure!(matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed), "{}", failure.message);
+    if let Some(failure) = &outcome.failure
+        && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
+    {
+        let message = &failure.message;
+        ensure!(
+            !shop.is_silent().await,
+            "the shop has stopped answering, and the script has not reached its end: {message}"
+        );
+        bail!("{message}");
     }
     if let Some(header) = &traffic.seen().conflict {
         bail!("the script sends {header}: leave this header out");

@@ -3,6 +3,7 @@
 //! This file calculates what is shown. `templates/report.html` has the markup, and escapes all text.
 
 use askama::Template;
+use buyers::stats::ServedWithin;
 use buyers::{StrategyReport, StrategyVerdict};
 use ticketing_types::Strategy;
 use ticketing_types::plural;
@@ -36,6 +37,8 @@ struct Bar {
     name: String,
     parts: Vec<f64>,
     words: String,
+    /// Whether a further part follows that has no end: buyers who were never served.
+    is_endless: bool,
 }
 
 /// Returns the page.
@@ -56,11 +59,6 @@ pub(super) fn page(comparison: &Comparison) -> String {
         let words = format!("{:.1} + {:.1} + {:.1} ms", price.waiting, price.holding, price.releasing);
         Some(bar(strategy, parts, words))
     });
-    let latency = ran().map(|strategy| {
-        let ms = strategy.medians.latency_ms;
-        let words = format!("{:.0}, {:.0}, {:.0} ms", ms.p50, ms.p95, ms.p99);
-        bar(strategy, vec![ms.p50, ms.p95 - ms.p50, ms.p99 - ms.p95], words)
-    });
     let charts = [
         Chart {
             title: "The last tickets: how many were sold",
@@ -76,16 +74,32 @@ pub(super) fn page(comparison: &Comparison) -> String {
         },
         Chart {
             title: "Time until a ticket or a refusal",
-            note: "All buyers send at the same moment, so most of this time is spent in queues.",
+            note: "All buyers send at the same moment, so this includes their time in queues.",
             legend: &["half of the buyers", "95 of 100", "99 of 100"],
-            bars: latency.collect(),
+            bars: ran().map(latency).collect(),
         },
     ];
     Page { comparison, summary: Summary::of(&comparison.experiments), charts }.to_string()
 }
 
 fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
-    Bar { name: strategy.name.to_string(), parts, words }
+    Bar { name: strategy.name.to_string(), parts, words, is_endless: false }
+}
+
+/// Returns the times of all buyers. Those of the served buyers alone would make a shop look fast that turns most away.
+fn latency(strategy: &StrategyReport) -> Bar {
+    let ServedWithin { p50, p95, p99 } = strategy.medians.served_within_ms;
+    let times = [p50, p95, p99];
+    let mut words = times.map(|time| time.map_or("never".to_owned(), |ms| format!("{ms:.0} ms"))).join(", ");
+    let unserved: i64 = strategy.rounds.iter().map(|round| round.unserved).sum();
+    if unserved > 0 {
+        let buyers: i64 = strategy.rounds.iter().map(|round| round.buyers).sum();
+        let rounds = plural(strategy.rounds.len(), "round");
+        words += &format!("; {unserved} of {} not served in {rounds}", plural(buyers, "buyer"));
+    }
+    let ends: Vec<f64> = [0.0].into_iter().chain(times.into_iter().flatten()).collect();
+    let parts = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    Bar { is_endless: p99.is_none(), ..bar(strategy, parts, words) }
 }
 
 /// Returns the style of a cell of the summary.
@@ -99,10 +113,14 @@ fn style_of(cell: &str) -> &'static str {
 }
 
 impl Chart {
-    /// Returns the width of a part of a bar. The longest bar has the full width.
+    /// Returns the width of a part of a bar. The longest bar has the full width, unless an endless one must look longer.
     fn percent(&self, part: &f64) -> f64 {
         let longest = self.bars.iter().map(|bar| bar.parts.iter().sum()).fold(f64::MIN_POSITIVE, f64::max);
-        part / longest * 100.0
+        part / longest * if self.has_endless_bar() { 85.0 } else { 100.0 }
+    }
+
+    fn has_endless_bar(&self) -> bool {
+        self.bars.iter().any(|bar| bar.is_endless)
     }
 }
 

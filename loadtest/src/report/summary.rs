@@ -17,11 +17,10 @@ use crate::experiment::Experiment;
 /// The strategies that have a column.
 const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
 
-/// The words of the cells, and what they mean.
-const WORDS: [(&str, &str); 4] = [
+/// The words of the cells, and what they mean. "untested" has several causes, so each experiment explains it.
+const WORDS: [(&str, &str); 3] = [
     ("fail", "a promise was broken"),
     ("unknown", "records or answers are missing, or no requests competed"),
-    ("untested", "nothing would have gone wrong without the protection either"),
     ("skipped", "the shop cannot run this side"),
 ];
 
@@ -75,6 +74,10 @@ impl Summary {
             experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.cell(side))).collect();
         let used = WORDS.iter().filter(|(word, _)| cells.iter().any(|cell| cell.ends_with(word)));
         notes.extend(used.map(|(word, meaning)| format!("{word}: {meaning}.")));
+        for experiment in experiments {
+            notes.extend(experiment.notes_on_untested());
+            notes.extend(experiment.note_on_other_damage());
+        }
         Self { groups, notes }
     }
 }
@@ -133,8 +136,6 @@ impl ExperimentReport {
     /// Returns the damage of a side, from its best to its worst round.
     pub(super) fn cell(&self, side: &SideReport) -> String {
         let StrategyReport { verdict, rounds, .. } = &side.result;
-        let is_known =
-            |round: &RoundReport| round.checks.values().all(|check| check.verdict != Verdict::Unknown);
         if self.has_damage(side) {
             let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
             let damage = range(counted.map(|round| self.damage(round)));
@@ -145,7 +146,7 @@ impl ExperimentReport {
             StrategyVerdict::Fail => "fail",
             StrategyVerdict::Unknown => "unknown",
             _ if !rounds.iter().all(is_known) => "unknown",
-            _ if !self.could_have_damage(side) => "untested",
+            _ if self.why_untested(side).is_some() => "untested",
             _ => "0",
         }
         .to_owned()
@@ -155,12 +156,49 @@ impl ExperimentReport {
         side.result.rounds.iter().any(|round| self.damage(round) > 0)
     }
 
-    fn could_have_damage(&self, side: &SideReport) -> bool {
+    /// Returns why a side without damage has not shown that its protection works.
+    fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
         let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
-        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected());
-        unprotected.is_none_or(|side| self.has_damage(side))
-            && (!self.name.is_about_seats() || side.result.rounds.iter().any(lacks_seats))
+        if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
+            return Some("there were seats for all buyers who were served, so no seat could be oversold");
+        }
+        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
+        let rounds = &unprotected.result.rounds;
+        if self.has_damage(unprotected) {
+            None
+        } else if rounds.is_empty() || !rounds.iter().all(is_known) {
+            Some("the side without the protection has no result to compare with")
+        } else if self.name.is_about_seats() {
+            Some("in this run, no seat was oversold without the protection either")
+        } else {
+            Some("in this run, no card was charged twice without the protection either")
+        }
     }
+
+    fn notes_on_untested(&self) -> BTreeSet<String> {
+        let untested = self.sides.iter().filter(|side| self.cell(side) == "untested");
+        let causes = untested.filter_map(|side| self.why_untested(side));
+        causes.map(|why| format!("untested ({}): {why}.", self.scenario)).collect()
+    }
+
+    /// Names the sides whose race did damage of another kind than their row counts, such as a wrong number of free seats.
+    fn note_on_other_damage(&self) -> Option<String> {
+        let raced = self.sides.iter().filter(|side| side.result.verdict == StrategyVerdict::RaceReproduced);
+        let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();
+        (!sides.is_empty()).then(|| {
+            format!(
+                "race reproduced ({}): with \"{}\", the race did another kind of damage, which this summary does not \
+                 count. The section \"{}\" names it.",
+                self.scenario,
+                sides.join("\" and \""),
+                self.name.title()
+            )
+        })
+    }
+}
+
+fn is_known(round: &RoundReport) -> bool {
+    round.checks.values().all(|check| check.verdict != Verdict::Unknown)
 }
 
 #[cfg(test)]

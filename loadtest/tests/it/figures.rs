@@ -102,6 +102,16 @@ async fn a_buyer_retries_after_a_503_and_goose_counts_each_request() {
 }
 
 #[tokio::test]
+async fn the_chart_of_latencies_shows_buyers_who_were_never_served() {
+    let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
+    let words = "compare --strategies raft --buyers 3 --rounds 1 --no-storm --retry-ms 0 --target";
+    loadtest(&format!("{words} {}", toy.base()), out.path()).await;
+    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    assert!(page.contains("never, never, never; 3 of 3 buyers not served"), "{page}");
+    assert!(page.contains(r#"<span class="bar"><i class="never">"#), "{page}");
+}
+
+#[tokio::test]
 async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
     let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
     let script = "charge_strategy = 'unique'\nstages = [{ duration = '1s', target = 3 }]\n\

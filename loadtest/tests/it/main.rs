@@ -142,6 +142,7 @@ async fn missing_answers_give_status_2() {
     let (status, text) = compare_toy(Some(Defect::ClosesConnections)).await;
     assert_eq!(status, Some(2));
     assert!(text.contains("20 of 20 requests got no answer"), "{text}");
+    assert!(!text.contains("/v1/purchases"), "goose has logged the requests");
 }
 
 #[tokio::test]

@@ -1,4 +1,5 @@
 mod generated;
+mod words;
 
 use std::time::Duration;
 

@@ -7,18 +7,28 @@ use crate::stats::median;
 use crate::{RoundReport, StormReport, StrategyVerdict};
 
 pub(super) fn reason_of_round(report: &RoundReport) -> String {
-    let details = |verdict: Verdict| {
-        let named = report.checks.iter().filter(|(_, c)| c.verdict == verdict);
-        named.map(|(name, c)| format!("{name}: {}", c.detail)).collect::<Vec<_>>().join("; ")
-    };
+    let details = |verdict| details(report, verdict);
     match report.verdict {
         StrategyVerdict::Fail => details(Verdict::Fail),
         StrategyVerdict::Unknown if report.checks.get("I9").is_some_and(|c| c.verdict == Verdict::Fail) => {
             details(Verdict::Fail)
         }
         StrategyVerdict::Unknown => details(Verdict::Unknown),
+        StrategyVerdict::RaceReproduced if !report.is_counted() => details(Verdict::Fail),
         _ => numbers(report),
     }
+}
+
+/// Describes the checks with this verdict. Checks with the same text, such as those of a missing audit, share it.
+fn details(report: &RoundReport, verdict: Verdict) -> String {
+    let mut groups: Vec<(String, &str)> = Vec::new();
+    for (name, check) in report.checks.iter().filter(|(_, check)| check.verdict == verdict) {
+        match groups.iter_mut().find(|(_, detail)| *detail == check.detail) {
+            Some((names, _)) => *names += &format!(", {name}"),
+            None => groups.push((name.clone(), &check.detail)),
+        }
+    }
+    groups.iter().map(|(names, detail)| format!("{names}: {detail}")).collect::<Vec<_>>().join("; ")
 }
 
 fn numbers(report: &RoundReport) -> String {
@@ -34,7 +44,6 @@ fn numbers(report: &RoundReport) -> String {
         (storm(|s| s.double_charged), "double charges in the retry storm"),
         (storm(|s| s.wrong_duplicates), "wrong answers to retries"),
         (lost_201, "sales lost"),
-        (report.unserved, "buyers not served"),
     ] {
         if n > 0 {
             words.push(format!("{n} {what}"));
@@ -42,6 +51,12 @@ fn numbers(report: &RoundReport) -> String {
     }
     if words.len() == 1 {
         words.push("nothing oversold, no buyer charged twice".into());
+        if report.verdict == StrategyVerdict::RaceReproduced {
+            words.push(format!("but the race has left wrong records ({})", details(report, Verdict::Fail)));
+        }
+    }
+    if report.unserved > 0 {
+        words.push(format!("{} not served", plural(report.unserved, "buyer")));
     }
     words.join(", ")
 }
@@ -53,11 +68,13 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
         let median = median(rounds.iter().map(|r| number(r) as f64));
         (times > 0).then(|| format!("{what} in {times} of {of_all} (median {median})"))
     };
+    let worst_round = || {
+        let round = rounds.iter().find(|r| r.verdict == verdict);
+        round.map_or_else(String::new, |r| format!("seed {}: {}", r.seed, r.reason))
+    };
+    let unserved = how_often("buyers were not served", |r| r.unserved);
     match verdict {
-        StrategyVerdict::Fail | StrategyVerdict::Unknown => rounds
-            .iter()
-            .find(|r| r.verdict == verdict)
-            .map_or_else(String::new, |r| format!("seed {}: {}", r.seed, r.reason)),
+        StrategyVerdict::Fail | StrategyVerdict::Unknown => worst_round(),
         StrategyVerdict::RaceReproduced => {
             let damage = [
                 how_often("oversold", |r| r.oversold),
@@ -67,12 +84,13 @@ pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport
                 }),
             ];
             let damage = damage.into_iter().flatten().reduce(|all, next| format!("{all}, {next}"));
-            damage.unwrap_or_else(|| "nothing oversold or charged twice, but other checks failed".to_owned())
+            damage.unwrap_or_else(worst_round)
         }
-        StrategyVerdict::RaceNotReproduced => {
-            format!("nothing went wrong in {of_all}, but these settings do not promise that")
-        }
-        StrategyVerdict::Pass => match how_often("buyers were not served", |r| r.unserved) {
+        StrategyVerdict::RaceNotReproduced => match unserved {
+            Some(unserved) => format!("no damage, which these settings do not promise; but {unserved}"),
+            None => format!("nothing went wrong in {of_all}, but these settings do not promise that"),
+        },
+        StrategyVerdict::Pass => match unserved {
             Some(unserved) => format!("every promise kept, but {unserved}"),
             None => format!("every promise kept in {n} of {of_all}"),
         },

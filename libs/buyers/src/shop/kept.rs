@@ -1,6 +1,7 @@
 //! Checks that the shop has kept each purchase that a buyer saw completed.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures::StreamExt as _;
 use ticketing_types::PurchaseId;
@@ -20,10 +21,19 @@ impl Shop {
                 seen.insert(id, &answer.tickets);
             }
         }
+        // Each request retries for a while. For all purchases of a shop that is down, that would add up to many minutes.
+        let is_down = &AtomicBool::new(false);
         let checks = seen.iter().map(|(&id, &tickets)| async move {
+            if is_down.load(Relaxed) {
+                return None;
+            }
             match self.purchase_view(id).await {
                 Ok(view) => Some(compare(id, tickets, &view)),
                 Err(ShopError::Refused { status: 404, .. }) => Some(Err(format!("{id} is unknown"))),
+                Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 502..=504, .. }) => {
+                    is_down.store(true, Relaxed);
+                    None
+                }
                 Err(_) => None,
             }
         });

@@ -52,7 +52,7 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         if params.throws {
             return Err(call.error(message));
         }
-        call.vu.test.log("WARN", message);
+        call.vu.test.log_failure("WARN", message);
     }
     let body = std::mem::take(&mut reply.body);
     let body = match params.body_type {

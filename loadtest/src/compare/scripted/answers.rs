@@ -27,6 +27,8 @@ pub(super) struct Answers {
     answered: u64,
     /// Purchases that got tickets, or that continue in the background.
     accepted: u64,
+    /// Whether an answer had tickets.
+    has_tickets: bool,
     /// Whether two purchases of one event were in progress at the same time.
     pub(super) have_overlapped: bool,
     /// Refusals that are part of a sale.
@@ -66,6 +68,7 @@ impl Answers {
             (201 | 202, _) => {
                 self.busy.remove(&purchase);
                 self.accepted += 1;
+                self.has_tickets |= answer.is_completed();
             }
             (402 | 409, _) | (422, Some("limit-reached")) => {
                 self.busy.remove(&purchase);
@@ -76,8 +79,9 @@ impl Answers {
         }
     }
 
-    /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the audits have counted.
-    pub(super) fn doubts(&self, sold: i64) -> Vec<String> {
+    /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the audits have counted, if
+    /// they could.
+    pub(super) fn doubts(&self, sold: Option<i64>) -> Vec<String> {
         let (sent, mut doubts) = (self.sent, Vec::new());
         let mut turned_away = self.turned_away.clone();
         self.busy.values().for_each(|label| *turned_away.entry(label.clone()).or_default() += 1);
@@ -93,15 +97,24 @@ impl Answers {
         }
         if sent == 0 {
             doubts.push("the script has sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned());
-        } else if self.accepted == 0 && !self.refused.is_empty() {
-            doubts.push(format!("the script has bought nothing: {}", self.describe(&self.refused)));
-        } else if self.accepted == 0 {
-            doubts.push("the script has bought nothing".to_owned());
-        } else if sold == 0 {
-            doubts
-                .push("the audit counts no new ticket: are the keys those of earlier purchases?".to_owned());
+        } else if sent == self.answered {
+            // A purchase without an answer may have bought a ticket.
+            doubts.extend(self.why_nothing_was_sold(sold));
         }
         doubts
+    }
+
+    fn why_nothing_was_sold(&self, sold: Option<i64>) -> Option<String> {
+        Some(match (self.accepted, sold) {
+            (0, Some(1..) | None) if !self.busy.is_empty() => "no answer had a ticket".to_owned(),
+            (0, _) if self.refused.is_empty() => "the script has bought nothing".to_owned(),
+            (0, _) => format!("the script has bought nothing: {}", self.describe(&self.refused)),
+            (_, Some(0)) if self.has_tickets => {
+                "the audit counts no new ticket: are the keys those of earlier purchases?".to_owned()
+            }
+            (_, Some(0)) => "the purchases that were answered with 202 have got no ticket".to_owned(),
+            _ => return None,
+        })
     }
 
     /// Names the most frequent answers, each with the shop's reason.
@@ -113,5 +126,26 @@ impl Answers {
             None => format!("{count} × {label}"),
         });
         kinds.collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_script_is_blamed_only_if_the_answers_and_the_audit_are_known() {
+        for (status, sold, doubts) in [
+            (Some(201), None, ""),
+            (Some(201), Some(0), "the audit counts no new ticket: are the keys those of earlier purchases?"),
+            (Some(202), Some(0), "the purchases that were answered with 202 have got no ticket"),
+            (Some(503), None, "1 of 1 purchases were turned away: 1 × 503; no answer had a ticket"),
+            (None, None, "1 of 1 purchases got no answer"),
+        ] {
+            let mut answers = Answers::default();
+            answers.send(BTreeSet::new());
+            answers.receive("key", &BTreeSet::new(), &Answer { status, ..Answer::default() });
+            assert_eq!(answers.doubts(sold).join("; "), doubts);
+        }
     }
 }

@@ -13,7 +13,7 @@ use ticketing_types::audit::AuditReport;
 use tokio::runtime::Handle;
 
 /// Most events of one run.
-pub(super) const EVENTS_MAX: usize = 10_000;
+const EVENTS_MAX: usize = 10_000;
 /// How long a purchase waits for the first audit of its event. Shorter than a VU may be busy.
 const FIRST_AUDIT_WAIT: Duration = Duration::from_secs(10);
 /// How long the last audit waits for purchases that continue in the background.
@@ -68,22 +68,37 @@ impl Events {
         self.note(id, || Before::Unknown);
     }
 
-    /// Audits all events that exist. Also returns whether all were read, with no purchase in progress.
-    pub(super) async fn audit(&self) -> (Vec<Audited>, bool) {
+    /// Audits all events that exist. Also returns why the audits are not complete, if so.
+    pub(super) async fn audit(&self) -> (Vec<Audited>, Option<String>) {
         let events = std::mem::take(&mut *self.events());
         let is_within_limit = events.len() <= EVENTS_MAX;
         let (mut ids, mut befores) = (Vec::new(), Vec::new());
+        let mut is_down = false;
         for (id, before) in events {
             let before = before.get().cloned().unwrap_or(Before::Unknown);
-            let may_be_absent = matches!(before, Before::Absent | Before::Unknown);
-            if !may_be_absent || !is_absent(&self.shop.audit(&id).await) {
-                ids.push(id);
-                befores.push(before);
+            // Each of these requests would wait for a shop that is down.
+            if !is_down && matches!(before, Before::Absent | Before::Unknown) {
+                let audit = self.shop.audit(&id).await;
+                is_down = matches!(audit, Err(ShopError::Unreachable { .. }));
+                if is_absent(&audit) {
+                    continue;
+                }
             }
+            ids.push(id);
+            befores.push(before);
         }
         let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_WAIT).await;
+        let doubt = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
+            Some("the shop has stopped answering, so nothing could be audited".to_owned())
+        } else if audits.is_none() {
+            Some("an audit could not be read, so nothing was counted".to_owned())
+        } else if !is_at_rest {
+            Some(format!("purchases or holds had not ended {} s after the script", LAST_AUDIT_WAIT.as_secs()))
+        } else {
+            (!is_within_limit).then(|| format!("the script has more than {EVENTS_MAX} events"))
+        };
         let audits = befores.into_iter().zip(audits.unwrap_or_default());
-        (audits.map(|(before, after)| Audited { before, after }).collect(), is_at_rest && is_within_limit)
+        (audits.map(|(before, after)| Audited { before, after }).collect(), doubt)
     }
 
     fn note(&self, id: EventId, before: impl FnOnce() -> Before) {

@@ -7,6 +7,7 @@ use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
 use serde::Serialize;
 use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::plural;
 
 use super::events::{Audited, Before};
 
@@ -45,6 +46,14 @@ pub(super) fn judge(
     if notes.len() > EVENTS_SHOWN {
         let more = notes.drain(EVENTS_SHOWN..).count();
         notes.push(format!("{more} more notes on events are left out; script.json has all audits"));
+    }
+    let returned: i64 = events.iter().map(|event| event.growth(|audit| audit.returned)).sum();
+    if returned > 0 {
+        notes.push(format!(
+            "cancellations have put {} back on sale (resell_cancelled). \"sold\" includes cancelled tickets, and \
+             \"oversold\" leaves out those whose seat has returned",
+            plural(returned, "seat")
+        ));
     }
     (verdict.unwrap_or(StrategyVerdict::Unknown), notes)
 }

@@ -114,3 +114,40 @@ fn refused_writes_are_unknown_if_one_round_lacks_them() {
         assert_eq!(Summary::of(&[report]).groups[0].1[0].refused, expected);
     }
 }
+
+#[test]
+fn the_note_on_an_untested_side_names_the_true_cause() {
+    use Experiment::{DoubleClick, LastTickets};
+    for (name, unprotected, others, cause) in [
+        (LastTickets, NoShortage, NoShortage, "there were seats for all"),
+        (LastTickets, Clean, Clean, "no seat was oversold without"),
+        (DoubleClick, Clean, Clean, "no card was charged twice without"),
+        (LastTickets, Unknown, Clean, "has no result"),
+    ] {
+        let report = experiment(name, |side| {
+            vec![round(name, if side == "none" { unprotected } else { others }, 0, None)]
+        });
+        let notes = Summary::of(&[report]).notes.join("\n");
+        assert!(notes.contains(cause) && !notes.contains("race reproduced"), "{notes}");
+        assert_eq!(notes.matches("untested (").count(), 1, "{notes}");
+    }
+}
+
+#[test]
+fn a_race_that_oversells_nothing_is_not_called_harmless() {
+    let name = Experiment::LastTickets;
+    let report = experiment(name, |side| {
+        vec![RoundReport { sold_out: 0, ..round(name, if side == "none" { Damage } else { Clean }, 0, None) }]
+    });
+    let notes = Summary::of(&[report]).notes.join("\n");
+    assert!(
+        notes.contains("with \"none\", the race did another kind of damage") && !notes.contains("either"),
+        "{notes}"
+    );
+}
+
+#[test]
+fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
+    let threshold = crate::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
+    assert_eq!(threshold.missed_by(&round(Experiment::LastTickets, Unknown, 0, None)), None);
+}

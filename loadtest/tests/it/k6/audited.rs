@@ -1,12 +1,15 @@
 //! `loadtest compare --script` audits each event of a script, and passes only if the script has really bought.
 
+use std::process::Stdio;
+
 use buyers::Shop;
 use loadtest::target::Target;
 use ticketing_types::EventId;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::{OVERTAKE, script};
 use crate::toy::{Defect, ToyShop};
-use crate::{for_each_at_once, has_row, loadtest};
+use crate::{command, for_each_at_once, has_row, loadtest};
 
 /// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must return an id.
 fn buyers(body: &str) -> tempfile::TempDir {
@@ -22,6 +25,14 @@ fn buyers(body: &str) -> tempfile::TempDir {
         {OVERTAKE} {body}"
     ))
 }
+
+/// One buyer buys the only seat of an event three times, and cancels each purchase.
+const BUY_AND_CANCEL: &str = "if (__VU > 1) return;
+    post('/v1/events', { id: 'again', name: 'Gala', capacity: 1, price: { amount_minor: 1, currency: 'EUR' }, resell_cancelled: true });
+    for (let sold = 0; sold < 3; ) {
+      const sale = buy(['again']);
+      if (sale.status == 201) { sold++; post(`${sale.headers.Location}/cancel`); }
+    }";
 
 /// Returns the exit status, the output, and the output without its line breaks.
 async fn compare(url: &str, flags: &str, body: &str) -> (Option<i32>, String, String) {
@@ -127,6 +138,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
             "fresh payment keys",
         ),
         ("none", "overtake((more) => buy(['spare'], more))", "spare: I1: "),
+        ("atomic", BUY_AND_CANCEL, "atomic: cancellations have put 3 seats back on sale"),
     ];
     for_each_at_once(cases, async |(strategy, purchase, note)| {
         let setup =
@@ -136,4 +148,25 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         assert!(words.contains(note), "{text}");
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
+    let target = start().await;
+    let folder = script(
+        "const health = () => http.get(`${__ENV.BASE_URL}/healthz`);
+        export default () => { console.log('has begun'); for (let lost = 0; lost < 50; ) lost += health().status == 0; };
+        export const teardown = () => health().json();",
+    );
+    let words = format!("compare --script s.js --strategies atomic --target {}", target.shop.base());
+    let mut process = command(&words, folder.path()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut log, mut text) = (BufReader::new(process.stderr.take().unwrap()), String::new());
+    while !text.contains("has begun") {
+        assert!(log.read_line(&mut text).await.unwrap() > 0, "{text}");
+    }
+    drop(target);
+    log.read_to_string(&mut text).await.unwrap();
+    assert!(text.contains("loadtest: the shop has stopped answering"), "{text}");
+    assert_eq!(text.matches("Request Failed").count(), 10, "{text}");
+    assert_eq!(process.wait().await.unwrap().code(), Some(3));
 }

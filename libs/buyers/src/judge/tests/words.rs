@@ -1,0 +1,31 @@
+//! The reason of a verdict agrees with the verdict.
+
+use super::*;
+
+fn reason(evidence: &Evidence) -> String {
+    strategy(evidence.plan.strategy, vec![round(evidence)]).reason
+}
+
+#[test]
+fn a_race_that_oversells_nothing_names_the_check_that_has_failed() {
+    let mut evidence = evidence(Strategy::None);
+    break_promise(&mut evidence, "I1");
+    assert!(reason(&evidence).ends_with("but the race has left wrong records (I1: broken)"));
+}
+
+#[test]
+fn a_missing_audit_is_named_once_and_gives_no_counts() {
+    let mut evidence = Evidence { audits: None, ..evidence(Strategy::None) };
+    assert_eq!(reason(&evidence).matches("could not be read").count(), 1);
+    evidence.kept.lost.push("p-1 is unknown".into());
+    assert!(!reason(&evidence).contains("sold"));
+}
+
+#[test]
+fn something_went_wrong_if_a_buyer_was_not_served() {
+    let mut evidence = evidence(Strategy::None);
+    evidence.burst.records[3].answer = answer(503, Some("busy"));
+    assert!(reason(&evidence).contains("buyers were not served"));
+    let within = strategy(Strategy::None, vec![round(&evidence)]).medians.served_within_ms;
+    assert_eq!(within, ServedWithin { p50: Some(2.0), p95: None, p99: None });
+}
