@@ -114,6 +114,10 @@ const NOT_NAMED = `
  en: put the options into one object, as in write(0, { token }), read({ event }) or charge({ key })
  es: pon las opciones en un solo objeto, como write(0, { token }), read({ event }) o charge({ key })
 `.trim();
+const IS_PROMISE = `
+ en: a value in this call is a promise. Write "await" before the async function that returns it.
+ es: un valor de esta llamada es una promesa. Escribe "await" antes de la función async que lo devuelve.
+`.trim();
 const NOT_AWAITED = `
  en: this call needs "await". Wait for each call before the next: no Promise.all, map or forEach.
  en: If it has "await", look at the function around it: the call of that function needs "await" too.
@@ -156,6 +160,7 @@ function call(method, path, parameters, resultOf) {
     unfinished.isAwaited = false;
     process.exit(1);
   }
+  if (String(Object.values(parameters)).includes("[object Promise]")) throw new TypeError(IS_PROMISE);
   const current = { origin: new Error(), isAwaited: false };
   unfinished = current;
   const body = JSON.stringify(parameters, (_, value) => (Number.isNaN(value) ? "NaN" : value));

@@ -329,6 +329,14 @@ def sleeps_after_the_charge():
         time.sleep(1)
 
 
+def charges_with_the_time(pattern):
+    now = time.time()
+    key = pattern.format(seconds=now, ms=int(now * 1000), purchase=shop.PURCHASE, number=shop.PURCHASE[-1])
+    while not shop.charge(key):
+        pass
+    shop.record_payment()
+
+
 def sells_twice():
     sell()
     sell()

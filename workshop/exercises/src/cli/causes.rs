@@ -11,7 +11,13 @@ use crate::model::{BOTH, Who};
 
 pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by == FoundBy::Clock {
-        return None;
+        return matches!(failure.wrong, Wrong::NotCharged { .. }).then(|| {
+            tr!(
+                lang,
+                "Two purchases get the same key if they read the clock at the same moment.",
+                "Dos compras reciben la misma clave si leen el reloj en el mismo instante."
+            )
+        });
     }
     let forgotten = failure.outputs.iter().any(|(_, output)| reports_missing_await(output)).then(|| {
         tr!(

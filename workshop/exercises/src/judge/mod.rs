@@ -10,6 +10,7 @@
 //! this: they look for keys and names from the clock, for random decisions, and for two calls at once.
 
 mod runs;
+mod times;
 mod together;
 
 use std::io;

@@ -2,7 +2,10 @@
 //!
 //! This costs two starts however long the order is, and both copies see the same clock.
 
+use std::time::UNIX_EPOCH;
+
 use super::runs::{blame, next_second};
+use super::times::differ_only_in_time;
 use super::{Error, Failure, FoundBy, Judge, failure};
 use crate::model::call::{Call, Next, Reply};
 use crate::model::order::{CALLS_MAX, Loss, Order, REPEATS_MAX};
@@ -79,6 +82,7 @@ async fn serve(copy: &mut Running, next: Next, order: &mut Order, pace: Pace) ->
     let who = copy.who;
     let has_charged = BOTH.map(|who| order.seen_by(who).any(|(call, _)| matches!(call, Call::Charge { .. })));
     let is_later_charge = has_charged[other(who)] && !has_charged[who];
+    let next = if pace == Pace::RealTime { at_the_same_moment(next, order, who) } else { next };
     match next {
         Next::Call(call) if pace == Pace::RealTime && is_later_charge && order.can_lose(&call) => {
             next_second().await;
@@ -93,4 +97,15 @@ async fn serve(copy: &mut Running, next: Next, order: &mut Order, pace: Pace) ->
         _ => order.end(who),
     }
     Ok(Served::Moved)
+}
+
+/// Gives a charge the key of the other copy, if only the time in the keys makes them differ.
+fn at_the_same_moment(next: Next, order: &Order, who: Who) -> Next {
+    let Next::Call(Call::Charge { key: Some(own) }) = &next else { return next };
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let same = order.seen_by(other(who)).find(|(call, _)| match call {
+        Call::Charge { key: Some(key) } => differ_only_in_time(own.as_str(), key.as_str(), now),
+        _ => false,
+    });
+    same.map_or(next, |(call, _)| Next::Call(call.clone()))
 }

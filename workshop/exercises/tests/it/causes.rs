@@ -51,6 +51,20 @@ fn a_key_or_a_lock_from_the_clock_does_not_pass() {
 }
 
 #[test]
+fn a_fine_clock_alone_does_not_tell_two_purchases_apart() {
+    let Some(folder) = Folder::with_python() else { return };
+    let cases = [
+        ("pay-{ms}", 1, "same key"),
+        ("{seconds}", 1, "same key"),
+        ("{ms}-{purchase}", 0, "solved"),
+        ("{ms}{number}", 0, "solved"),
+    ];
+    for_each_in_parallel(cases.into_iter(), |(key, status, text)| {
+        folder.run(&format!("6 -- python3 attempts.py charges_with_the_time {key}")).shows(status, text);
+    });
+}
+
+#[test]
 fn a_key_from_the_clock_that_cannot_matter_passes() {
     let Some(folder) = Folder::with_python() else { return };
     folder.run("5 -- python3 attempts.py locked gala looks_and_charges_by_the_clock").shows(0, "solved");

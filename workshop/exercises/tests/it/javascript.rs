@@ -46,6 +46,8 @@ fn an_exception_shows_the_line_of_the_learner() {
     let Some(folder) = Folder::with_node("en") else { return };
     for (code, reason) in [
         ("await shop.is_paid();", "shop.is_paid is not a function"),
+        ("await shop.charge({ key: Promise.resolve('a') });", "a value in this call is a promise"),
+        ("await shop.lock(`seat-${Promise.resolve(1)}`);", "a value in this call is a promise"),
         ("const = 1;", "SyntaxError"),
         ("await shop.write(0, 1);", "put the options into one object"),
         ("await shop.write(0, { token: 1 }, { version: 1 });", "put the options into one object"),
