@@ -5,13 +5,15 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use sqlx::{Connection as _, PgConnection};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{hosts::Hosts, settings::accepts_writes};
 use crate::{Proposal, primary::ServerId};
 
 /// How long the server may take to show that a session is still open.
 const CHECK_MAX: Duration = Duration::from_secs(3);
+/// After a restart of the server, a refused instance leaves the others this much time to take their locks again.
+const HEAD_START: Duration = Duration::from_secs(5);
 
 /// If the machine of an instance loses power, its session and its locks end after about 10 seconds. The default is two hours.
 const KEEP_ALIVE: [(&str, &str); 4] = [
@@ -35,6 +37,8 @@ const LOCK_IF_ALL_AGREE: &str = "
 pub(crate) struct AdvisoryLocks {
     hosts: Arc<Hosts>,
     session: Option<Session>,
+    /// The topics whose last proposal was refused, each with the earliest time for the next attempt.
+    refused: BTreeMap<&'static str, Instant>,
 }
 
 struct Session {
@@ -45,13 +49,21 @@ struct Session {
 
 impl AdvisoryLocks {
     pub(super) fn new(hosts: Arc<Hosts>) -> Self {
-        Self { hosts, session: None }
+        Self { hosts, session: None, refused: BTreeMap::new() }
     }
 
     /// An error closes the session, because it is not known which locks it has.
     pub(crate) async fn propose(&mut self, topic: &'static str, value: i32) -> sqlx::Result<Proposal> {
         let mut session = self.take_session().await?;
+        if self.refused.get(topic).is_some_and(|retry_at| Instant::now() < *retry_at) {
+            self.session = Some(session);
+            return Ok(Proposal::Refused);
+        }
         let proposal = session.propose(topic, value).await?;
+        match proposal {
+            Proposal::Accepted => self.refused.remove(topic),
+            Proposal::Refused => self.refused.insert(topic, Instant::now()),
+        };
         self.session = Some(session);
         Ok(proposal)
     }
@@ -65,6 +77,7 @@ impl AdvisoryLocks {
             return Ok(session);
         }
         let opened = self.hosts.with(|options| options.options(KEEP_ALIVE)).open(false).await?;
+        self.refused.values_mut().for_each(|retry_at| *retry_at = Instant::now() + HEAD_START);
         Ok(Session { connection: opened.connection, server: opened.primary, held: BTreeMap::new() })
     }
 }
