@@ -60,8 +60,10 @@ const UNLISTED_ON_SQLITE: &str =
     select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
 
 /// A purchase gets its price when inventory holds its seats. Any other purchase may name an event that never existed.
-const PURCHASES_WITH_SEATS: &str =
-    "select purchase_id from purchase where amount_minor is not null or answer_status = 201";
+/// No audit of an event reads such a row, so it also counts if only its answer or its saga speaks of a sale.
+const PURCHASES_WITH_SEATS: &str = r#"
+    select purchase_id from purchase
+    where amount_minor is not null or answer_status = 201 or replace(cast(saga as text), ' ', '') like '%"tickets":[{%'"#;
 const EVENTS_WITH_SEATS: &str = "
     select distinct e.event_id from purchase_of_event e
     where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";

@@ -40,6 +40,8 @@ testkit::for_each_engine! {
         let mut backup = shop.databases().await;
         shop.cancel("late", "cancelled").await;
         older_databases_are_found(&shop, &mut backup, "late").await;
+
+        tickets_in_a_purchase_of_an_unknown_event_are_found(&mut shop).await;
         shop.stop().await;
     }
 }
@@ -123,6 +125,15 @@ async fn older_databases_are_found(shop: &QuietShop<'_>, backup: &mut Databases,
         restore(&mut present, &services).await;
     }
     assert_eq!(shop.verdict(Scope::Shop).await.0, Verdict::Pass);
+}
+
+async fn tickets_in_a_purchase_of_an_unknown_event_are_found(shop: &mut QuietShop<'_>) {
+    shop.buy("mistyped", "card_ok", &[("galla", 1)], None).await;
+    assert_eq!(shop.verdict(Scope::Shop).await.0, Verdict::Pass);
+
+    let sql = "update purchase set saga = (select saga from purchase where buyer = 'completed') where buyer = 'mistyped'";
+    assert!(shop.database("checkout").await.edit(sql).await);
+    assert_fails(shop, Scope::Shop, &shop.purchases["mistyped"][30..]).await;
 }
 
 async fn assert_fails(shop: &QuietShop<'_>, scope: Scope, finding: &str) {
