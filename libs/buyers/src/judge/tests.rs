@@ -254,6 +254,17 @@ fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
 }
 
 #[test]
+fn one_double_charge_is_singular() {
+    for (count, words) in [(1, ", 1 double charge"), (2, ", 2 double charges")] {
+        let mut unguarded = evidence(Strategy::None);
+        break_promise(&mut unguarded, "I3");
+        unguarded.audits.as_mut().expect("an audit")[0].double_charged = count;
+        let reason = round(&unguarded).reason;
+        assert!(reason.ends_with(words), "{reason}");
+    }
+}
+
+#[test]
 fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
     let mut evidence = evidence(Strategy::Raft);
     evidence.burst.records[3].answer = answer(503, Some("lock-unavailable"));

@@ -35,18 +35,22 @@ fn numbers(report: &RoundReport) -> String {
     let mut words = vec![format!("sold {} of {}", report.sold, report.capacity)];
     let lost_201 = report.lost_201;
     let storm = |number: fn(&StormReport) -> i64| report.storm.as_ref().map_or(0, number);
-    for (n, what) in [
-        (report.oversold, "oversold"),
-        (report.undersold, "left unsold"),
-        (report.double_charged, "double charges"),
-        (report.charged_without_ticket, "charged without a ticket"),
-        (report.ticket_without_charge, "tickets without a charge"),
-        (storm(|s| s.double_charged), "double charges in the retry storm"),
-        (storm(|s| s.wrong_duplicates), "wrong answers to retries"),
-        (lost_201, "sales lost"),
+    for (n, one, several) in [
+        (report.oversold, "oversold", "oversold"),
+        (report.undersold, "left unsold", "left unsold"),
+        (report.double_charged, "double charge", "double charges"),
+        (report.charged_without_ticket, "charged without a ticket", "charged without a ticket"),
+        (report.ticket_without_charge, "ticket without a charge", "tickets without a charge"),
+        (
+            storm(|s| s.double_charged),
+            "double charge in the retry storm",
+            "double charges in the retry storm",
+        ),
+        (storm(|s| s.wrong_duplicates), "wrong answer to a retry", "wrong answers to retries"),
+        (lost_201, "sale lost", "sales lost"),
     ] {
         if n > 0 {
-            words.push(format!("{n} {what}"));
+            words.push(format!("{n} {}", if n == 1 { one } else { several }));
         }
     }
     if words.len() == 1 {
