@@ -62,7 +62,7 @@ testkit::for_each_engine! {
         assert_kept(&audit);
         assert!(audit.purchases.completed > 0 && audit.purchases.other > 0, "{audit:?}");
 
-        // A cart may name an event that does not exist. Its purchase is stored, and is no stray record.
+        // A cart may name an event that does not exist. Its purchase is stored, and is not a stray record.
         assert_eq!(buy(door, &EventId::parse("unknown").unwrap(), "cat", "card_ok").await, None);
         door.assert_shop_passes().await;
         suite.stop().await;
