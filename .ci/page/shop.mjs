@@ -26,8 +26,7 @@ export async function eventually(look) {
 
 /**
  * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the process that listens
- * on the first port owns the others. They are above the ports of workshop/your-service/tests, and below those of outgoing
- * connections.
+ * on the first port owns the others. They are below the ports of outgoing connections.
  */
 async function reservePorts() {
   const first = 100 * randomInt(230, 320);

@@ -15,6 +15,7 @@ import sys
 import tempfile
 import time
 import unittest
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -24,20 +25,19 @@ PATIENCE = 60
 
 
 def reserve_ports():
-    """Returns 499 ports, and a socket on the port before them that keeps other test processes away."""
+    """Yields ports in blocks of 100. As in libs/kit, the process that listens on the first port of a block owns the others."""
     # Below the ports that the system gives to connections, so that a killed server finds its port free again.
-    for first in range(22000, 26000, 500):
+    for first in range(22000, 32000, 100):
         with suppress(OSError):
-            return itertools.cycle(range(first + 1, first + 500)), socket.create_server(("127.0.0.1", first))
-    raise AssertionError("no range of ports is free")
+            atexit.register(socket.create_server(("127.0.0.1", first)).close)
+            yield from range(first + 1, first + 100)
 
 
-PORTS, RESERVATION = reserve_ports()
-atexit.register(RESERVATION.close)
+PORTS = reserve_ports()
 
 
 def free_port():
-    for port in itertools.islice(PORTS, 1000):
+    for port in PORTS:
         with socket.socket() as probe, suppress(OSError):
             probe.bind(("127.0.0.1", port))
             return port
@@ -145,6 +145,22 @@ class WithServers(unittest.TestCase):
         self.members[id].start()
         self.members[id].wait_until_ready()
         until(lambda: self.ask(id, "/v1/cluster")[1]["leader"], "the member's return")
+
+    def elect(self, wanted):
+        """Makes this member the leader. Raft elects no member that lacks a committed entry, so the third one misses one."""
+        deadline = time.monotonic() + 3 * PATIENCE
+        while (leader := self.leader()) != wanted:
+            self.assertLess(time.monotonic(), deadline, f"member {wanted} does not become the leader")
+            (third,) = set(self.members) - {leader, wanted}
+            self.members[third].kill()
+            until(self.open_session, "a new entry in the log")
+            self.members[leader].kill()
+            self.restart(third)
+            self.leader()
+            self.restart(leader)
+
+    def open_session(self):
+        return self.ask(self.leader(), f"/v1/sessions/{uuid.uuid4()}", "PUT", {"ttl_ms": 5000})[0] in (200, 201)
 
 
 sys.path.insert(0, str(EXAMPLES / "python"))

@@ -137,18 +137,11 @@ class ShopTests(WithShop):
     def test_each_seat_is_sold_once_whichever_leader_is_killed_during_the_sale(self):
         self.open_shop(0)
         # A plain node, and in the Rust shop also a member inside an instance.
-        wanted = {member in self.shops.values() for member in self.members.values()}
-        for _ in range(30):
-            leader = self.leader()
-            if (is_hosted := self.members[leader] in self.shops.values()) not in wanted:
-                self.kill_and_restart_the_leader()
-                continue
+        one_of_each_kind = {member in self.shops.values(): id for id, member in self.members.items()}
+        for leader in one_of_each_kind.values():
+            self.elect(leader)
             self.sell_while_killing(leader)
-            wanted.remove(is_hosted)
-            if not wanted:
-                return
             self.restart(leader)
-        self.fail("one kind of member was never elected")
 
     def test_the_shop_continues_after_the_cluster_has_lost_its_data(self):
         self.open_shop(20)
