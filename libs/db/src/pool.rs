@@ -12,13 +12,14 @@
 use std::{
     fmt,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
 
 use futures::future::{BoxFuture, join_all};
+use parking_lot::{Mutex, MutexGuard};
 use sqlx::{ConnectOptions as _, Connection};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -231,7 +232,7 @@ impl<C: Connection> Pool<C> {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Idle<C>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

@@ -7,9 +7,8 @@
 //! * With several hosts, the pool asks the server before each use whether it accepts writes. An instance that only reads would
 //!   not notice a switchover otherwise.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 
 /// When a server was started. Unlike a host name, this also differs between two servers behind one proxy.
 pub(crate) type ServerId = DateTime<Utc>;
@@ -32,6 +31,6 @@ impl Primary {
     }
 
     fn server(&self) -> MutexGuard<'_, Option<ServerId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -7,9 +7,10 @@
 //! Requests that share a grant share its fencing token, which then cannot distinguish them. Inventory also compares the
 //! version of the row. Checkout and billing have only the token, and never pass a lock on.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::GuardError;
@@ -134,7 +135,7 @@ impl Turn {
     }
 
     fn take_front(&self) -> Option<Front<Handover>> {
-        self.front.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.front.lock().take()
     }
 }
 

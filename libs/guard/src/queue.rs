@@ -1,8 +1,9 @@
 //! A queue for each name, in the memory of this instance. The last request that leaves a queue removes it.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
 
 /// One mutex for each name.
@@ -33,7 +34,7 @@ impl<T: Default> Queues<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<FairMutex<T>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -9,9 +9,10 @@
 //! request waiting. Like all [faults](crate::faults), breakpoints exist only in a process with `--enable-faults`.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -102,7 +103,7 @@ impl Breakpoints {
     }
 
     fn names(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<State>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -17,8 +17,8 @@
 //! fires at the same hits again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::extract::{FromRequestParts, State};
@@ -27,6 +27,7 @@ use axum::http::request::Parts;
 use axum::routing::{get, put};
 use axum::{Json, Router};
 use futures::future::try_join_all;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::breakpoints::{BREAKPOINTS, Breakpoints, Controlled, Orders};
@@ -253,7 +254,7 @@ impl Faults {
     }
 
     fn points(&self) -> MutexGuard<'_, BTreeMap<&'static str, PointView>> {
-        self.points.lock().unwrap_or_else(PoisonError::into_inner)
+        self.points.lock()
     }
 
     /// `/v1/faults`, `/v1/faults/{point}` and `/v1/breakpoints/{name}`.

@@ -12,7 +12,7 @@
 //! | [`Attempts`] | how often, and after which pauses, something is tried again |
 //! | [`faults`], [`breakpoints`] | fault injection at named points; a request that runs step by step |
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
-//! | [`server`] | binds, serves, drains; [`Seats`] decides which connection is closed when a port is full |
+//! | [`server`] | binds, serves, drains; [`Slots`] decides which connection is closed when a port is full |
 //! | [`free_ports`], [`ReservedPort`] | finds free ports, and keeps a port for a server that starts later |
 //! | [`ready`] | waits until another service is ready |
 //! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
@@ -56,10 +56,10 @@ pub mod problem;
 pub mod profile;
 pub mod ready;
 mod reserved;
-pub mod seats;
 pub mod server;
 pub mod service;
 pub mod shutdown;
+pub mod slots;
 mod tasks;
 pub mod telemetry;
 pub mod traces;
@@ -78,7 +78,13 @@ pub use peer::{Answer, CallError, Peer, http_client, http_client_builder};
 pub use ports::free_ports;
 pub use problem::{FieldError, Problem};
 pub use reserved::ReservedPort;
-pub use seats::{Seat, Seats};
 pub use server::{Remote, Running, Starting, bind, serve};
 pub use service::HttpService;
+pub use slots::{Slot, Slots};
 pub use tasks::{Tasks, repeat};
+
+/// The earlier names of [`Slot`] and [`Slots`].
+pub mod seats {
+    pub use crate::slots::{Slot as Seat, Slots as Seats};
+}
+pub use seats::{Seat, Seats};

@@ -6,11 +6,12 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::time::Instant;
 
@@ -25,7 +26,7 @@ pub(crate) struct SharedLookups(Mutex<HashMap<String, (Instant, Lookup)>>);
 
 impl SharedLookups {
     fn join_or_begin(&self, name: &str) -> Lookup {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         recent.retain(|_, (began, _)| began.elapsed() < SHARED_FOR);
         let begin = || (Instant::now(), ask_system(name.to_owned()).boxed().shared());
         recent.entry(name.to_owned()).or_insert_with(begin).1.clone()

@@ -4,17 +4,13 @@
 //! processor time of a purchase. Everything else is the same as over the network: headers, faults, timeouts and the
 //! limit of requests in progress. A caller that gives up ends the request, and a service that stops finishes its requests.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{PoisonError, RwLock, RwLockWriteGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use axum::{Router, body::Body};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
 use http_body_util::BodyExt as _;
+use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::{runtime::Handle, time::timeout};
 use tokio_util::{
     sync::CancellationToken,
@@ -70,7 +66,7 @@ impl Outgoing {
         base_url: &str,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let inside = SERVICES.read().unwrap_or_else(PoisonError::into_inner).get(base_url).cloned();
+        let inside = SERVICES.read().get(base_url).cloned();
         let response = async {
             match inside {
                 Some(service) => self.send_inside(service, base_url).await,
@@ -123,7 +119,7 @@ impl Outgoing {
 }
 
 fn services() -> RwLockWriteGuard<'static, BTreeMap<String, Service>> {
-    SERVICES.write().unwrap_or_else(PoisonError::into_inner)
+    SERVICES.write()
 }
 
 /// What a request from this process needs of a service.

@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::server::listen;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::net::{TcpListener, TcpSocket};
+
+/// Connections that wait to be accepted. The system may allow fewer; further clients try again.
+const BACKLOG: u32 = 16_384;
 
 /// The socket is `None` when its server has taken it.
 type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
@@ -42,6 +45,14 @@ impl Drop for ReservedPort {
     }
 }
 
+/// Opens a listening socket, for a reservation or for a server that has none.
+pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?; // connections of the previous run may still exist
+    socket.bind(addr)?;
+    socket.listen(BACKLOG)
+}
+
 /// Returns the socket that is reserved for this address, once.
 pub(crate) fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
     sockets().get_mut(&addr)?.take()
@@ -54,5 +65,5 @@ pub(crate) fn covers(base_url: &str) -> bool {
 
 fn sockets() -> MutexGuard<'static, Sockets> {
     static SOCKETS: Mutex<Sockets> = Mutex::new(BTreeMap::new());
-    SOCKETS.lock().unwrap_or_else(PoisonError::into_inner)
+    SOCKETS.lock()
 }

@@ -4,7 +4,7 @@
 //! connections, closes idle ones, and gives requests in progress [`DRAIN`] to finish. Then the remaining connections are
 //! closed.
 //!
-//! The number of connections is limited ([`Seats`]), and so is the time of each part: 75 s for the head of a request, 10 s
+//! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a request, 10 s
 //! for its body, 30 s for a response that the client does not read.
 //!
 //! [`Hosts`] refuses requests that a foreign web page may have sent, before they reach the routes.
@@ -17,7 +17,7 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     task::{Context, Poll},
@@ -35,10 +35,11 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use socket2::SockRef;
 use tokio::{
     io::AsyncWriteExt as _,
-    net::{TcpListener, TcpSocket, TcpStream},
+    net::{TcpListener, TcpStream},
     task::{JoinHandle, JoinSet},
 };
 use tokio_util::sync::CancellationToken;
@@ -49,14 +50,12 @@ use crate::{
     limits,
     outgoing::Inside,
     problem::{self, Problem},
-    reserved,
-    seats::{Seat, Seats},
+    reserved::{self, listen},
+    slots::{Slot, Slots},
 };
 
 /// How long requests in progress may continue after a shutdown has begun.
 pub const DRAIN: Duration = Duration::from_secs(4);
-/// Connections that wait to be accepted. The system may allow fewer; further clients try again.
-const BACKLOG: u32 = 16_384;
 /// How long a connection may be idle. Our clients close theirs earlier.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
@@ -79,13 +78,6 @@ pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
         }
         _ => anyhow::Error::new(error).context(format!("cannot listen on {addr}")),
     })
-}
-
-pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.set_reuseaddr(true)?; // connections of the previous run may still exist
-    socket.bind(addr)?;
-    socket.listen(BACKLOG)
 }
 
 /// What the `start` function of a service returns.
@@ -114,7 +106,7 @@ impl Running {
     /// Adds work to do after all workers have stopped, such as closing the database.
     #[must_use]
     pub fn finally(mut self, last: impl Future<Output = ()> + Send + 'static) -> Self {
-        self.last.get_mut().unwrap_or_else(PoisonError::into_inner).push(Box::pin(last));
+        self.last.get_mut().push(Box::pin(last));
         self
     }
 
@@ -126,7 +118,7 @@ impl Running {
                 result = Err(error).context("a part of the service failed");
             }
         }
-        for last in self.last.into_inner().unwrap_or_else(PoisonError::into_inner) {
+        for last in self.last.into_inner() {
             last.await;
         }
         result
@@ -154,7 +146,7 @@ async fn run(
     hosts: Arc<Hosts>,
     shutdown: CancellationToken,
 ) {
-    let seats = Seats::new(limits::connections_max());
+    let slots = Slots::new(limits::connections_max());
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -162,9 +154,9 @@ async fn run(
             accepted = listener.accept() => match accepted {
                 Ok((stream, remote)) => {
                     // While the port is full, further connections wait in the kernel.
-                    let Some(seat) = shutdown.run_until_cancelled(seats.wait()).await else { break };
+                    let Some(slot) = shutdown.run_until_cancelled(slots.wait()).await else { break };
                     let (router, hosts) = (router.clone(), hosts.clone());
-                    connections.spawn(serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), seat));
+                    connections.spawn(serve_connection(stream, Remote(remote), router, hosts, shutdown.clone(), slot));
                 }
                 Err(error) => {
                     // Mostly too many open files. An immediate retry would use a whole processor.
@@ -191,34 +183,34 @@ async fn serve_connection(
     router: Router,
     hosts: Arc<Hosts>,
     shutdown: CancellationToken,
-    seat: Seat,
+    slot: Slot,
 ) {
     if let Err(error) = prepare(&stream) {
         tracing::debug!(%error, "cannot set a connection's options");
     }
-    let (seat, was_answered) = (Arc::new(seat), Arc::new(AtomicBool::new(false)));
+    let (slot, was_answered) = (Arc::new(slot), Arc::new(AtomicBool::new(false)));
     let service = service_fn({
-        let (seat, was_answered) = (seat.clone(), was_answered.clone());
+        let (slot, was_answered) = (slot.clone(), was_answered.clone());
         move |mut request: Request<Incoming>| {
             // If there is a body, the request is in progress when the body is complete.
             if request.body().is_end_stream() {
-                seat.work();
+                slot.work();
             }
             // An upgraded connection keeps its slot.
-            request.extensions_mut().insert(seat.clone());
+            request.extensions_mut().insert(slot.clone());
             request.extensions_mut().insert(remote);
             let refused = hosts
                 .check(request.method(), request.headers())
                 .err()
                 .map(|refusal| problem::complete(refusal.into_response(), request.uri().path()));
-            let (router, seat, was_answered) = (router.clone(), seat.clone(), was_answered.clone());
+            let (router, slot, was_answered) = (router.clone(), slot.clone(), was_answered.clone());
             async move {
                 let response = match refused {
                     Some(refusal) => refusal,
                     None => router.oneshot(request).await?,
                 };
                 was_answered.store(true, Relaxed);
-                Ok::<_, Infallible>(response.map(|body| Served { body, seat }))
+                Ok::<_, Infallible>(response.map(|body| Served { body, slot }))
             }
         }
     });
@@ -229,7 +221,7 @@ async fn serve_connection(
         .with_upgrades();
     let result = tokio::select! {
         result = &mut connection => result,
-        () = seat.lost() => {
+        () = slot.lost() => {
             // Clients expect the end of a connection that was used and is idle, but not that of a new one.
             if !was_answered.load(Relaxed)
                 && let Some(parts) = connection.into_parts()
@@ -278,7 +270,7 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 /// The body of a response. The connection is busy until the body is sent or dropped.
 struct Served {
     body: Body,
-    seat: Arc<Seat>,
+    slot: Arc<Slot>,
 }
 
 impl HttpBody for Served {
@@ -303,7 +295,7 @@ impl HttpBody for Served {
 
 impl Drop for Served {
     fn drop(&mut self) {
-        self.seat.rest();
+        self.slot.rest();
     }
 }
 
@@ -318,11 +310,11 @@ mod tests {
         let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
         let addr = listener.local_addr().expect("it listens");
         let (client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
-        let seats = Seats::new(1);
-        let (seat, _next) = (seats.take().expect("there is room"), seats.take());
+        let slots = Slots::new(1);
+        let (slot, _next) = (slots.take().expect("a slot is free"), slots.take());
         let (stream, _) = accepted.expect("a connection");
         let remote = Remote(stream.peer_addr().expect("it is connected"));
-        serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), seat).await;
+        serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
         let mut answer = String::new();
         client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
         assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with('}'), "{answer}");

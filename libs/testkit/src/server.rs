@@ -12,11 +12,11 @@ use std::{
     os::unix::{fs::MetadataExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use anyhow::{Context as _, bail, ensure};
+use parking_lot::Mutex;
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, SqlSafeStr as _};
 use tokio::sync::OnceCell;
 
@@ -62,7 +62,7 @@ impl Database {
 
     pub(crate) fn restart_server(&self) {
         let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
-        let mut input = server.input.lock().expect("no test panics in here");
+        let mut input = server.input.lock();
         input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
     }
 
@@ -186,7 +186,7 @@ impl Drop for OwnServer {
 fn create_data(bin: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()> {
     // In memory, because nothing would delete a file at the end of the process.
     static ARCHIVE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-    let mut archive = ARCHIVE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut archive = ARCHIVE.lock();
     let mut tar = Command::new("tar");
     tar.arg("-C").arg(dir);
     if archive.is_empty() {

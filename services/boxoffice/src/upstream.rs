@@ -6,8 +6,8 @@
 //! * A request that was sent may have been executed. Another instance gets it only if it will recognize the copy.
 //!   Otherwise the client learns that the outcome is unknown.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -15,6 +15,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::Response;
+use parking_lot::Mutex;
 use reqwest::Url;
 use service_kit::extract::read_body;
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
@@ -105,12 +106,12 @@ impl Instance {
     }
 
     pub(crate) fn health(&self) -> Health {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner).0
+        self.health.lock().0
     }
 
     /// Remembers the health of the instance, and logs a change.
     pub(crate) fn note(&self, health: Health, detail: Option<String>) {
-        let mut known = self.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.health.lock();
         if known.0 != health {
             tracing::info!(url = %self.url, from = ?known.0, to = ?health, detail, "the health of an instance changed");
         }
@@ -119,7 +120,7 @@ impl Instance {
 
     /// The instance as the topology shows it.
     pub(crate) fn view(&self) -> InstanceView {
-        let (health, detail) = self.health.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (health, detail) = self.health.lock().clone();
         InstanceView { url: self.url.clone(), health, detail }
     }
 }

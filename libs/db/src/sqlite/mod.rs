@@ -16,11 +16,12 @@ use std::{
     collections::BTreeMap,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use anyhow::{Context as _, ensure};
+use parking_lot::{Mutex, MutexGuard};
 use sqlx::{
     ConnectOptions as _, Connection as _, SqliteConnection,
     migrate::Migrator,
@@ -155,7 +156,7 @@ impl SqliteDb {
     }
 
     fn writer(&self) -> MutexGuard<'_, Option<Arc<Writer>>> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock()
     }
 }
 
@@ -193,7 +194,7 @@ fn writer_of(path: &Path, options: SqliteConnectOptions) -> anyhow::Result<Arc<W
     static WRITERS: Mutex<BTreeMap<(u64, u64), Weak<Writer>>> = Mutex::new(BTreeMap::new());
 
     let file = path.metadata().with_context(|| format!("cannot read {}", path.display()))?;
-    let mut writers = WRITERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut writers = WRITERS.lock();
     writers.retain(|_, writer| writer.strong_count() > 0);
     let file = (file.dev(), file.ino());
     if let Some(writer) = writers.get(&file).and_then(Weak::upgrade) {

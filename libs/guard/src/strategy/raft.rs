@@ -12,10 +12,11 @@
 //!
 //! **Source.** [The Raft paper](https://raft.github.io/raft.pdf); the lock service follows Google's Chubby.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use lock_client::{ClientConfig, Grant, LockClient, LockError};
+use parking_lot::{Mutex, MutexGuard};
 use service_db::Db;
 use service_kit::traces;
 use tokio::sync::{OnceCell, Semaphore};
@@ -145,7 +146,7 @@ impl Cluster {
     }
 
     fn answered_at(&self) -> MutexGuard<'_, Instant> {
-        self.answered_at.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answered_at.lock()
     }
 
     /// Whether a lock could be acquired now.

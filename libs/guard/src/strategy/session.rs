@@ -5,10 +5,11 @@
 //! the server forgets everything that the request has asked for.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use ticketing_types::Strategy;
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
@@ -73,12 +74,12 @@ struct Session {
 
 impl Session {
     fn time_left(&self) -> Duration {
-        let alive_until = *self.alive_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let alive_until = *self.alive_until.lock();
         alive_until.saturating_duration_since(Instant::now())
     }
 
     fn set_alive_until(&self, until: Instant) {
-        *self.alive_until.lock().unwrap_or_else(PoisonError::into_inner) = until;
+        *self.alive_until.lock() = until;
     }
 }
 
@@ -132,7 +133,7 @@ impl<S: LockServer> Sessions<S> {
     async fn session(&self) -> Answer<Arc<Session>> {
         let fresh = self.server.ttl() / 2;
         let idle = {
-            let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut idle = self.idle.lock();
             idle.retain(|session| session.time_left() > fresh);
             idle.pop()
         };
@@ -191,7 +192,7 @@ impl<S: LockServer> Place<S> {
             && answered(server.unlock(&session.id, &names)).await.is_ok()
             && session.repeated_calls == server.repeated_calls()
         {
-            sessions.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
+            sessions.idle.lock().push(session);
         } else if let Err(why) = answered(server.end(&session.id, &names)).await {
             tracing::warn!(strategy = %S::STRATEGY, why, "a session was not ended; it will expire");
         }

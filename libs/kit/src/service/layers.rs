@@ -27,7 +27,7 @@ use crate::{
     faults::{Faults, RequestFault},
     metrics::Metrics,
     problem::{self, Problem},
-    seats::Seat,
+    slots::Slot,
     traces::{self, TRACEPARENT},
 };
 
@@ -116,8 +116,8 @@ async fn read_body(
         let (parts, body) = request.into_parts();
         let bytes = read_body_of(&parts, body).await?;
         request = Request::from_parts(parts, bytes.into());
-        if let Some(seat) = request.extensions().get::<Arc<Seat>>() {
-            seat.work();
+        if let Some(slot) = request.extensions().get::<Arc<Slot>>() {
+            slot.work();
         }
     }
     Ok(next.run(request).await)

@@ -1,11 +1,12 @@
 //! What the handlers and the feed of the stage share.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::response::sse::Event;
 use buyers::Shop;
 use chrono::{DateTime, Utc};
+use parking_lot::{Mutex, MutexGuard};
 use service_kit::Seats;
 use tokio::sync::{broadcast, watch};
 
@@ -75,6 +76,6 @@ impl Stage {
     }
 
     pub(super) fn audience(&self) -> MutexGuard<'_, Audience> {
-        self.audience.lock().unwrap_or_else(PoisonError::into_inner)
+        self.audience.lock()
     }
 }

@@ -4,9 +4,10 @@
 //! never changes. It is forgotten after a second all the same, in case inventory's database was replaced.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use service_kit::CallError;
 use ticketing_types::inventory::ShortLine;
@@ -31,7 +32,7 @@ impl SoldOut {
 
     fn remember(&self, lines: &[ShortLine]) {
         let now = Instant::now();
-        let mut events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut events = self.0.lock();
         for line in lines.iter().filter(|line| line.available == 0 && !line.may_return) {
             if events.len() >= EVENTS_MAX {
                 events.clear();
@@ -43,7 +44,7 @@ impl SoldOut {
     /// Returns why inventory would refuse this cart; `None` unless all of its events are sold out.
     pub(super) fn refuse(&self, cart: &Cart) -> Option<Rejection> {
         let now = Instant::now();
-        let events = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.0.lock();
         let lines = cart.by_event().into_iter().map(|(event_id, requested)| {
             events.get(event_id).filter(|until| **until > now)?;
             Some(ShortLine { event_id: event_id.clone(), requested, available: 0, may_return: false })

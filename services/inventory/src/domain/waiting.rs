@@ -7,11 +7,12 @@
 //! stop the sale of its other events. So while the presenter has breakpoints, such a cart waits only briefly.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::select_all;
 use guard::{Entry, GuardError};
+use parking_lot::{Mutex, MutexGuard};
 use ticketing_types::{EventId, Strategy};
 use tokio::sync::watch;
 
@@ -106,6 +107,6 @@ impl Waiters {
     }
 
     fn events(&self) -> MutexGuard<'_, HashMap<EventId, watch::Sender<()>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

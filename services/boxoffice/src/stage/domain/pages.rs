@@ -3,9 +3,10 @@
 //! A page chooses a random name. It sends the name with its stream, and with each request that starts something. The
 //! stream is the only sign of life that also ends if the browser crashes, and that continues in a background tab.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -55,7 +56,7 @@ impl Pages {
     }
 
     fn streams(&self) -> MutexGuard<'_, Vec<Weak<str>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,9 @@
 //! A stream remembers the number of the next sale, and so sends each sale once.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 use serde::Serialize;
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::id::shorten_uuids;
@@ -62,7 +62,7 @@ impl Sales {
             locks: locks.map(|name| shorten_uuids(&name)).collect(),
         };
         let sale = serde_json::to_string(&sale).expect("plain data");
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.0.lock();
         kept.next += 1;
         kept.sales.push_back(sale);
         if kept.sales.len() > KEPT_MAX {
@@ -72,12 +72,12 @@ impl Sales {
 
     /// Forgets all sales. Their numbers are not used again.
     pub(crate) fn forget(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).sales.clear();
+        self.0.lock().sales.clear();
     }
 
     /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next sale.
     pub(crate) fn since(&self, number: u64) -> (Option<String>, u64) {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.lock();
         let new = usize::try_from(kept.next - number).unwrap_or(usize::MAX).min(kept.sales.len());
         let sales: Vec<_> = kept.sales.range(kept.sales.len() - new..).map(String::as_str).collect();
         ((new > 0).then(|| format!("[{}]", sales.join(","))), kept.next)

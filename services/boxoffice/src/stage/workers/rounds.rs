@@ -3,12 +3,13 @@
 //! Two rounds at the same time on one machine would measure each other. The last fifty are kept in memory.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
 use buyers::{Plan, Progress, RunId, Shop, ShopError};
 use chrono::Utc;
+use parking_lot::{Mutex, MutexGuard};
 use service_kit::{Problem, Tasks};
 use tokio_util::sync::CancellationToken;
 
@@ -126,7 +127,7 @@ impl Rounds {
     }
 
     fn kept(&self) -> MutexGuard<'_, VecDeque<(RoundView, Progress)>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 }
 
