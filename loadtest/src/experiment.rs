@@ -17,7 +17,7 @@ pub enum Experiment {
     DoubleClick,
     /// Checkout sends each payment request to both billing instances
     DeliveredTwice,
-    /// The card processor charges each card, and its reply is lost
+    /// The card gateway charges each card, and its reply is lost
     LostReply,
     /// A holder of inventory's lock is paused until another buyer has its lock and its seat
     PausedHolder,

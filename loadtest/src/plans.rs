@@ -112,7 +112,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
         },
         Experiment::DoubleClick => Plan { clicks: 2, ..plan },
         Experiment::DeliveredTwice => Plan {
-            // With a stable key, the card processor would stop the duplicate on both sides.
+            // With a stable key, the card gateway would stop the duplicate on both sides.
             payment_key: args.payment_key.or(Some(PaymentKey::Fresh)),
             fault: Some(fault("checkout.payment-request", Effect::Duplicate)),
             ..plan

@@ -38,7 +38,7 @@ pub const CHECKOUT: Migrations = {
     Migrations { sqlite: &SQLITE, postgres: &POSTGRES }
 };
 
-/// The ledger of the card processor.
+/// The ledger of the card gateway.
 pub const GATEWAY: Migrations = {
     static SQLITE: Migrator = sqlx::migrate!("gateway/sqlite");
     static POSTGRES: Migrator = sqlx::migrate!("gateway/postgres");

@@ -46,7 +46,7 @@ pub struct LockUse {
     pub refused_writes: BTreeMap<&'static str, u64>,
     /// The services with an instance that has used `unique` in place of the lock, as one without a lock cluster does.
     pub without_lock: BTreeSet<&'static str>,
-    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card processor.
+    /// Whether an instance of billing has stopped or started. One that stops loses replies of the card gateway.
     pub billing_restarted: bool,
 }
 

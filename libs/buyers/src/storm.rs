@@ -1,7 +1,7 @@
 //! The retry storm: what real clients do to a shop on a bad network.
 //!
 //! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), under one key. *Lost
-//! replies* pay with a card whose processor charges and then drops the connection. They time out, and retry under the same
+//! replies* pay with a card whose card gateway charges and then drops the connection. They time out, and retry under the same
 //! key until they know the outcome, and then once more to see that the answer stays the same.
 //!
 //! Correct is one purchase and one charge per key. Every further answer is the stored one, marked

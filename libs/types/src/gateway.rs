@@ -1,4 +1,4 @@
-//! Requests and answers of the card gateway, which simulates a card processor. The same key is the same charge, a new key is a
+//! Requests and answers of the simulated card gateway. The same key is the same charge, a new key is a
 //! new charge.
 
 use chrono::{DateTime, Utc};
@@ -61,7 +61,7 @@ pub enum EntryKind {
     Authorize,
     /// A card was declined; nothing was reserved.
     Decline,
-    /// The processor was not available; nothing was reserved. The key of the call can be used again.
+    /// The card gateway was not available; nothing was reserved. The key of the call can be used again.
     Failure,
     Capture,
     Void,

@@ -1,9 +1,9 @@
-//! The card gateway: stands in for a card processor.
+//! The card gateway: simulates the company that charges cards.
 //!
 //! It has its own ledger in its own database. The audit reads there how often a buyer was really charged. As with a real
-//! processor, there is one instance.
+//! card gateway, there is one instance.
 //!
-//! Two properties of real processors make it hard to charge a buyer exactly once:
+//! Two properties of real card gateways make it hard to charge a buyer exactly once:
 //!
 //! * The gateway does not know purchases. It recognizes a retry by its idempotency key only; a new key is a new charge.
 //! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the fault points

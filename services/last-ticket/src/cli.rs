@@ -102,7 +102,7 @@ pub(crate) enum Service {
     Billing(Box<Hosting<billing::Config>>),
     /// Start checkout: buys tickets with the help of inventory and billing
     Checkout(Box<Hosting<checkout::Config>>),
-    /// Start the card gateway: stands in for a card processor
+    /// Start the card gateway: simulates the company that charges cards
     Gateway(Box<card_gateway::Config>),
     /// Start the front door: the page, the public API, the audit and the rounds
     Boxoffice(Box<FrontDoor>),

@@ -32,7 +32,7 @@ pub(super) struct AuditQuery {
     wait: Option<Wait>,
 }
 
-/// Audit an event: read the records of every service and the card processor's ledger, and judge each promise.
+/// Audit an event: read the records of every service and the card gateway's ledger, and judge each promise.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
     params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
@@ -68,7 +68,7 @@ pub(super) async fn show_shop(
     repeat(&state, wait, || audit_shop(&state), is_known).await.map(Json)
 }
 
-/// Show the card statement of each buyer of an event, from the card processor's ledger.
+/// Show the card statement of each buyer of an event, from the card gateway's ledger.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}/statements", tag = "audit", operation_id = "list_statements",
     params(("event_id" = EventId, Path, example = "example-gala")),

@@ -8,7 +8,7 @@
 //! | place hold | release hold | inventory | sold out, limit, unknown event, … |
 //! | authorize | void payment | billing | declined |
 //! | **confirm hold** (the pivot) | nothing | inventory | only if the hold has expired or was released |
-//! | capture | refund, if the buyer cancels | billing | only if the processor has ended the authorization |
+//! | capture | refund, if the buyer cancels | billing | only if the card gateway has ended the authorization |
 //!
 //! The buyer gets the answer after the pivot. The money is reserved by then, and is captured soon afterwards.
 //!

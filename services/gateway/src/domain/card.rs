@@ -1,4 +1,4 @@
-//! The test cards. Each has one problem that real processors have.
+//! The test cards. Each has one problem that real card gateways have.
 //!
 //! The behaviour of a card depends only on the history of the reference, which is in the database. So it is the same after a
 //! restart, and references do not influence each other.

@@ -39,7 +39,7 @@ impl From<&Line> for EntryRecord {
     }
 }
 
-/// Everything that the processor has stored about one reference.
+/// Everything that the card gateway has stored about one reference.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct History {
     /// Oldest first.

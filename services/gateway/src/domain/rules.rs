@@ -1,8 +1,8 @@
 //! Decides on a call: a new ledger line, or a refusal. Pure: no clock, no database, no network.
 //!
-//! A processor does not know purchases, only keys. A call with a known key is a retry and gets the same line. A call with a
+//! A card gateway does not know purchases, only keys. A call with a known key is a retry and gets the same line. A call with a
 //! new key moves money again, even if everything else is the same. So two captures of one authorization with two keys charge
-//! the buyer twice. Many real processors allow that, and this project counts it.
+//! the buyer twice. Many real card gateways allow that, and this project counts it.
 
 use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};

@@ -1,4 +1,4 @@
-//! The routes of the card processor: five that move money, and three that read the ledger.
+//! The routes of the card gateway: five that move money, and three that read the ledger.
 //!
 //! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns refusals into
 //! responses.
@@ -51,7 +51,7 @@ pub(crate) struct AppState {
 #[derive(OpenApi)]
 #[openapi(info(
     title = "card-gateway",
-    description = "Stands in for a card processor. It recognizes a retry by its key only."
+    description = "A simulated card gateway. It recognizes a retry by its key only."
 ))]
 struct ApiDoc;
 

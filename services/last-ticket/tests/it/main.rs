@@ -21,7 +21,7 @@
 //! | [`scene`] | two purchases that the presenter runs step by step |
 //! | [`live_log`] | the logs of the lock nodes and their majority, as the page gets them |
 //! | [`outages`] | Redis, etcd, Consul or PostgreSQL fails in the middle of a round |
-//! | [`money`] | a card processor that is slow or ends an authorization, and errors after a commit |
+//! | [`money`] | a card gateway that is slow or ends an authorization, and errors after a commit |
 //! | [`audit`] | the audit after each edit of the databases, and during a sale |
 //! | [`requests`] | invalid and mistyped requests, keys, carts and limits, in one shared shop |
 //! | [`public_port`] | what other machines can do, route by route and all at once |

@@ -1,4 +1,4 @@
-//! Whatever the card processor or a service answers, a purchase ends with tickets that are paid, or with nothing open.
+//! Whatever the card gateway or a service answers, a purchase ends with tickets that are paid, or with nothing open.
 
 use std::time::Duration;
 

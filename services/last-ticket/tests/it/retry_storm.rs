@@ -1,4 +1,4 @@
-//! The retry storm: buyers who click three times, and buyers whose card loses the processor's reply and who retry. The ledger
+//! The retry storm: buyers who click three times, and buyers whose card loses the card gateway's reply and who retry. The ledger
 //! of the gateway shows what was charged.
 
 use std::collections::BTreeMap;

@@ -1,17 +1,17 @@
-//! The audit: reads the records of every service and of the card processor, and says for each promise whether it was kept.
+//! The audit: reads the records of every service and of the card gateway, and says for each promise whether it was kept.
 //! Pure: records in, verdicts out.
 //!
 //! An auditor who trusted one service could be fooled by it. So each number comes from the service that cannot be wrong
-//! about it: tickets from inventory's tickets (not from its counter), charges from the processor's ledger (not from
+//! about it: tickets from inventory's tickets (not from its counter), charges from the card gateway's ledger (not from
 //! billing), purchases from checkout. A promise then compares two of them.
 //!
 //! | | what must be true | records |
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
 //! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished purchase | inventory, checkout |
-//! | I3 | a completed purchase is charged its price once, any other not at all | checkout, processor |
-//! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, processor |
-//! | I5 | no more refunded than charged | processor, billing |
+//! | I3 | a completed purchase is charged its price once, any other not at all | checkout, card gateway |
+//! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, card gateway |
+//! | I5 | no more refunded than charged | card gateway, billing |
 //! | I6 | nothing is unfinished after its time | checkout, inventory, billing |
 //! | I7 | each hold is released, expired or turned into tickets: one of them, once | inventory, checkout |
 //! | I8 | the fencing tokens of accepted writes never fall | inventory |

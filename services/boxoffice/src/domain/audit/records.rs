@@ -22,7 +22,7 @@ pub(crate) struct Records {
     pub(crate) inventory: Option<InventoryRecords>,
     pub(crate) checkout: Option<CheckoutRecords>,
     pub(crate) billing: Option<BillingRecords>,
-    /// The card processor's own ledger.
+    /// The card gateway's own ledger.
     pub(crate) gateway: Option<Ledger>,
     /// Inventory has answered that it has no such event.
     pub(crate) is_event_missing: bool,
@@ -156,12 +156,12 @@ impl<'a> View<'a> {
             .is_some_and(|totals| totals.authorizations > totals.voided_authorizations + totals.captures)
     }
 
-    /// Returns how often the processor took money for a purchase.
+    /// Returns how often the card gateway took money for a purchase.
     pub(super) fn captures(&self, purchase: &PurchaseRecord) -> i64 {
         self.ledger(purchase).map_or(0, |totals| totals.captures)
     }
 
-    /// Returns what the processor charged and did not refund, in minor units.
+    /// Returns what the card gateway charged and did not refund, in minor units.
     pub(super) fn net_minor(&self, purchase: &PurchaseRecord) -> i64 {
         let totals = self.ledger(purchase);
         totals.map_or(0, |totals| totals.captured_minor - totals.refunded_minor)

@@ -19,7 +19,7 @@ pub(crate) struct Statements {
     pub(crate) statements: Vec<Statement>,
 }
 
-/// What the card processor has charged one buyer.
+/// What the card gateway has charged one buyer.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub(crate) struct Statement {
     buyer: Buyer,

@@ -56,7 +56,7 @@ pub(super) async fn start(
     Ok(Json(stage.scenes.view()))
 }
 
-/// Start the next step of a purchase, let the lock expire, or lose the card processor's reply.
+/// Start the next step of a purchase, let the lock expire, or lose the card gateway's reply.
 #[utoipa::path(
     post, path = "/v1/scene/actions", tag = "scene", operation_id = "act_in_scene",
     request_body(content = Act, example = json!({"action": "step-first"})),

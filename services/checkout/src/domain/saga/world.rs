@@ -68,7 +68,7 @@ pub(super) enum Payment {
     Captured,
     Voided,
     Refunded,
-    /// The processor has ended the authorization.
+    /// The card gateway has ended the authorization.
     Expired,
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Column {
     #[serde(skip)]
     pub(super) started_at: Option<Instant>,
     pub(super) keep_alive: KeepAlive,
-    /// Whether the card processor's first reply gets lost.
+    /// Whether the card gateway's first reply gets lost.
     pub(super) loses_reply: bool,
     /// How the request has ended: `ticket`, `pending`, or the name of an error.
     pub(crate) answer: Option<String>,

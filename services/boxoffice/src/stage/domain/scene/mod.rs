@@ -37,7 +37,7 @@ pub(crate) enum Action {
     StepSecond,
     /// Stops the keep-alive of the lock's holder. Does nothing under a protection without a lock.
     ExpireLock,
-    /// Loses the card processor's first reply to each charge that has not started yet.
+    /// Loses the card gateway's first reply to each charge that has not started yet.
     LoseReply,
 }
 
