@@ -16,7 +16,7 @@ use lock_node::{Member, Node, NodeConfig};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    // id = where the other members reach it, where clients reach it. Not the usual ports: the suite may be running.
+    // id = where the other members reach it, where clients reach it. Not the usual ports: the shop may be running.
     let members = [
         "1=127.0.0.1:8611,127.0.0.1:8511".parse()?,
         "2=127.0.0.1:8612,127.0.0.1:8512".parse()?,

@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
 use last_ticket::lab::LabArgs;
-use last_ticket::{Claim, EmbeddedMember, Suite, SuiteConfig};
+use last_ticket::{EmbeddedMember, Resources, Shop, ShopConfig};
 use lock_node::cli::EmbeddedNodeArgs;
 use service_kit::{TelemetryArgs, input};
 use tokio_util::sync::CancellationToken;
@@ -34,7 +34,7 @@ pub(crate) struct Args {
 
     /// Settings of the whole shop.
     #[command(flatten)]
-    pub(crate) suite: SuiteConfig,
+    pub(crate) shop: ShopConfig,
 
     /// Logs and traces.
     #[command(flatten)]
@@ -208,25 +208,28 @@ fn check_strategy(config: &inventory::Config, node: &EmbeddedNodeArgs) -> anyhow
 /// # Errors
 /// A part cannot start, or failed.
 pub(crate) async fn run_all(
-    config: SuiteConfig,
+    config: ShopConfig,
     named: &[String],
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
-    let claim = Claim::take(config, |flag| !named.iter().any(|named| named == flag));
-    let Some(mut claim) = shutdown.run_until_cancelled(claim).await.transpose()? else { return Ok(()) };
-    let phones = claim.config.phones.then(|| Invitation::for_phones(&mut claim.config)).transpose()?;
-    let moved = welcome::moved_ports(&claim);
+    let resources = Resources::take(config, |flag| !named.iter().any(|named| named == flag));
+    let Some(mut resources) = shutdown.run_until_cancelled(resources).await.transpose()? else {
+        return Ok(());
+    };
+    let phones =
+        resources.config.phones.then(|| Invitation::for_phones(&mut resources.config)).transpose()?;
+    let moved = welcome::moved_ports(&resources);
     // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
     let stop = shutdown.child_token();
-    let suite = tokio::select! {
+    let shop = tokio::select! {
         biased;
         () = shutdown.cancelled() => return Ok(()),
-        started = Suite::start_in(claim, stop.clone()) => started?,
+        started = Shop::start_in(resources, stop.clone()) => started?,
     };
-    welcome::print(&suite.front_door(), phones, &moved);
+    welcome::print(&shop.front_door(), phones, &moved);
     stop.cancelled().await;
     announce!("stopping");
-    suite.stop().await
+    shop.stop().await
 }
 
 #[cfg(test)]

@@ -11,7 +11,10 @@ use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
-/// The ports of all parts, on 127.0.0.1. [`Claim`](crate::Claim) replaces defaults that are taken.
+/// The name in version 0.3.0.
+pub use self::ShopConfig as SuiteConfig;
+
+/// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct Ports {
     /// Port of the front door
@@ -100,7 +103,7 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
 
 /// Settings of the whole shop.
 #[derive(Debug, Clone, clap::Args)]
-pub struct SuiteConfig {
+pub struct ShopConfig {
     /// Folder of the databases and of the lock nodes' logs, created if it does not exist
     #[arg(long, env = "DATA_DIR", default_value = ".last-ticket", value_parser = OrDefault(PathBufValueParser::new()))]
     pub data_dir: PathBuf,
@@ -183,8 +186,8 @@ pub struct SuiteConfig {
     pub link_code: Option<Secret>,
 }
 
-impl SuiteConfig {
-    /// A suite with SQLite files in this folder, on free ports.
+impl ShopConfig {
+    /// A shop with SQLite files in this folder, on free ports.
     ///
     /// # Errors
     /// There are not enough free ports.

@@ -8,7 +8,7 @@ use labs::OwnShop;
 pub use labs::{COULD_NOT_RUN, LabArgs};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Suite, SuiteConfig};
+use crate::{Shop, ShopConfig};
 
 /// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
 pub async fn run(args: LabArgs) -> ExitCode {
@@ -17,18 +17,18 @@ pub async fn run(args: LabArgs) -> ExitCode {
 
 fn start_shop(data_dir: PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn OwnShop>>> {
     Box::pin(async move {
-        let suite = Suite::start(SuiteConfig::on_free_ports(&data_dir)?, CancellationToken::new()).await?;
-        Ok(Box::new(suite) as Box<dyn OwnShop>)
+        let shop = Shop::start(ShopConfig::on_free_ports(&data_dir)?, CancellationToken::new()).await?;
+        Ok(Box::new(shop) as Box<dyn OwnShop>)
     })
 }
 
-impl OwnShop for Suite {
+impl OwnShop for Shop {
     fn front_door(&self) -> String {
-        Suite::front_door(self)
+        Shop::front_door(self)
     }
 
     fn checkout_flags(&self) -> Vec<String> {
-        let SuiteConfig { data_dir, ports, .. } = &self.claim.config;
+        let ShopConfig { data_dir, ports, .. } = &self.resources.config;
         let urls = |ports: &[u16]| {
             ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
         };
@@ -41,6 +41,6 @@ impl OwnShop for Suite {
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, anyhow::Result<()>> {
-        Box::pin(Suite::stop(*self))
+        Box::pin(Shop::stop(*self))
     }
 }

@@ -9,20 +9,20 @@
 //! |---|---|
 //! | [`config`] | ports, folders and databases, and the settings of each part |
 //! | [`lab`] | starts a shop for a lab of the workshop |
-//! | `claim` | takes the data folder and the ports, and replaces default ports that are taken |
+//! | `resources` | takes the data folder and the ports, and replaces default ports that are taken |
 //! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
 //! | `secret` | the secret of the lock nodes, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
-mod claim;
 pub mod config;
 mod embedded;
 pub mod lab;
 mod lock_folders;
 mod own_thread;
 pub mod ready;
+mod resources;
 mod secret;
 
 use std::time::Duration;
@@ -36,9 +36,12 @@ use service_kit::{Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-pub use claim::Claim;
-pub use config::{Ports, SuiteConfig};
+pub use config::{Ports, ShopConfig};
 pub use embedded::EmbeddedMember;
+pub use resources::Resources;
+
+/// The names in version 0.3.0.
+pub use self::{Resources as Claim, Shop as Suite, ShopConfig as SuiteConfig};
 
 use crate::own_thread::OwnThread;
 
@@ -47,41 +50,44 @@ const READY_WITHIN: Duration = Duration::from_secs(30);
 
 /// A running shop.
 #[derive(Debug)]
-pub struct Suite {
+pub struct Shop {
     shutdown: CancellationToken,
     nodes: Vec<HostedNode>,
     services: Vec<(&'static str, Running)>,
     threads: Vec<OwnThread>,
-    claim: Claim,
+    resources: Resources,
 }
 
-impl Suite {
-    /// Starts all parts and waits until a purchase would succeed. Cancel `shutdown` or call [`Suite::stop`] to stop.
+impl Shop {
+    /// Starts all parts and waits until a purchase would succeed. Cancel `shutdown` or call [`Shop::stop`] to stop.
     ///
     /// # Errors
     /// Names the part that could not start: a port is taken, a folder is not writable, a database cannot be reached. The
     /// parts that were running are stopped.
     pub fn start(
-        config: SuiteConfig,
+        config: ShopConfig,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Box::pin(async move { Self::start_in(Claim::take(config, |_| false).await?, shutdown).await })
+        Box::pin(async move { Self::start_in(Resources::take(config, |_| false).await?, shutdown).await })
     }
 
-    /// Does the same as [`Suite::start`], with a data folder and ports that are claimed already.
+    /// Does the same as [`Shop::start`], with a data folder and ports that it owns already.
     ///
     /// # Errors
     /// Names the part that could not start. The parts that were running are stopped.
-    pub fn start_in(claim: Claim, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<Self>> {
+    pub fn start_in(
+        resources: Resources,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(async move {
-            let config = claim.config.clone();
+            let config = resources.config.clone();
             let secret = secret::peer_secret(&config.data_dir)?;
             let nodes = [1, 2, 3].map(|id| config.lock_node(id, &secret));
             check_stores(&config, &nodes).await?;
-            let mut suite =
-                Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), claim };
-            let Err(error) = suite.start_parts(&config, &nodes).await else { return Ok(suite) };
-            let (services, stopped_nodes) = suite.stop_parts().await;
+            let mut shop =
+                Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), resources };
+            let Err(error) = shop.start_parts(&config, &nodes).await else { return Ok(shop) };
+            let (services, stopped_nodes) = shop.stop_parts().await;
             // A node that has stopped by itself is the cause of whatever else has failed.
             if let Err(cause) = stopped_nodes {
                 bail!("the lock cluster cannot start: {cause:#}.\n{}", lock_folders::advice(&nodes));
@@ -95,7 +101,7 @@ impl Suite {
 
     /// The base URL of the front door.
     pub fn front_door(&self) -> String {
-        format!("http://127.0.0.1:{}", self.claim.config.ports.front_door)
+        format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
     }
 
     /// Stops all parts within 5 s. Requests in progress may finish. The lock nodes stop last, because the services
@@ -120,7 +126,7 @@ impl Suite {
         (stopped.into_iter().collect(), nodes.into_iter().collect())
     }
 
-    async fn start_parts(&mut self, config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+    async fn start_parts(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
         let starting =
             nodes.iter().map(|node| HostedNode::start_among_all("last-ticket", node.clone(), &self.shutdown));
@@ -137,12 +143,12 @@ impl Suite {
         let (inventory, front_door) = (self.start_thread("inventory")?, self.start_thread("front-door")?);
         let (main, stop) = (Handle::current(), || self.shutdown.clone());
         // The lock of the data folder protects only the databases in that folder.
-        let shop = config.server_url().map(|_| ShopRun::random());
+        let run = config.server_url().map(|_| ShopRun::random());
         // One after the other: the first instance of a service creates its database.
         let starts: [(&str, &Handle, Starting); 8] = [
             ("the gateway", &main, card_gateway::start(config.gateway(), stop())),
-            ("inventory-1", &inventory, inventory::start_in(shop, config.inventory(0), stop())),
-            ("inventory-2", &inventory, inventory::start_in(shop, config.inventory(1), stop())),
+            ("inventory-1", &inventory, inventory::start_in(run, config.inventory(0), stop())),
+            ("inventory-2", &inventory, inventory::start_in(run, config.inventory(1), stop())),
             ("billing-1", &main, billing::start(config.billing(0), stop())),
             ("billing-2", &main, billing::start(config.billing(1), stop())),
             ("checkout-1", &main, checkout::start(config.checkout(0), stop())),
@@ -179,7 +185,7 @@ impl Suite {
 }
 
 /// Checks all stores before the first is upgraded. Otherwise one store that is refused would leave data that no version opens.
-async fn check_stores(config: &SuiteConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+async fn check_stores(config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
     if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))
     {

@@ -60,7 +60,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Completions { shell }) => {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
-        None => cli::run_all(args.suite, &args.named, shutdown::on_signal()?).await?,
+        None => cli::run_all(args.shop, &args.named, shutdown::on_signal()?).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

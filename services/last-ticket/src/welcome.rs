@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use kit_output::announce;
-use last_ticket::{Claim, SuiteConfig, ready};
+use last_ticket::{Resources, ShopConfig, ready};
 use service_kit::Secret;
 
 /// How often a front door that waits for its services says what is missing.
@@ -22,7 +22,7 @@ pub(crate) struct Invitation {
 
 impl Invitation {
     /// Invites to this machine's address in its network. Adds the secret of the link to `config`.
-    pub(crate) fn for_phones(config: &mut SuiteConfig) -> anyhow::Result<Self> {
+    pub(crate) fn for_phones(config: &mut ShopConfig) -> anyhow::Result<Self> {
         let url = format!("http://{}", SocketAddr::new(network_address()?, config.ports.front_door));
         Ok(Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code))
     }
@@ -83,13 +83,13 @@ pub(crate) fn print(door: &str, phones: Option<Invitation>, moved_ports: &str) {
 }
 
 /// Returns the lines that name the ports which replace the defaults. There are none if no port has moved.
-pub(crate) fn moved_ports(claim: &Claim) -> String {
+pub(crate) fn moved_ports(resources: &Resources) -> String {
     let mut lines = String::new();
-    for (at, flag) in claim.moved().iter().enumerate() {
+    for (at, flag) in resources.moved().iter().enumerate() {
         lines += &format!("  {:<20}{flag}\n", if at == 0 { "ports (not default)" } else { "" });
     }
-    if claim.moved().iter().any(|flag| flag.starts_with("--lock-client-ports")) {
-        let urls = claim.config.ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
+    if resources.moved().iter().any(|flag| flag.starts_with("--lock-client-ports")) {
+        let urls = resources.config.ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
         lines += &format!("  for lockctl         export LOCK_URLS={}\n", urls.join(","));
     }
     lines

@@ -14,10 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::shop::{Answer, SOON, order};
 
-/// Strategies that promise something and need nothing but the suite.
+/// Strategies that promise something and need nothing but the shop.
 const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];
 
-struct Suite {
+struct Shop {
     checkout: Vec<Running>,
     others: Vec<Running>,
     cluster: LockCluster,
@@ -32,7 +32,7 @@ fn urls(instances: &[Running]) -> Vec<String> {
     instances.iter().map(|instance| format!("http://{}", instance.addr)).collect()
 }
 
-impl Suite {
+impl Shop {
     async fn start(db: TestDb) -> Self {
         let shutdown = CancellationToken::new();
         let stop = || shutdown.clone();
@@ -139,79 +139,79 @@ fn outcomes(answers: &[Answer]) -> BTreeMap<String, usize> {
 
 for_each_engine! {
     async fn every_card_is_charged_once_or_not_at_all(db: TestDb) {
-        let suite = Suite::start(db).await;
-        suite.event("gala", 100, json!({})).await;
+        let shop = Shop::start(db).await;
+        shop.event("gala", 100, json!({})).await;
         join_all(PROMISING.map(async |strategy| {
             let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky", "card_declined"];
             let buying = cards.into_iter().enumerate().map(|(turn, card)| {
                 let key = format!("{strategy}-{card}");
-                let suite = &suite;
-                async move { (card, suite.buy(turn, &key, strategy, &cart("ann", "gala", card)).await) }
+                let shop = &shop;
+                async move { (card, shop.buy(turn, &key, strategy, &cart("ann", "gala", card)).await) }
             });
             for (card, answer) in join_all(buying).await {
                 let id = answer.id();
                 match card {
                     "card_declined" => {
                         assert_eq!(answer.slug(), "payment-declined", "{strategy} {card}: {}", answer.text);
-                        assert_eq!(suite.charged(&id).await, (0, 0), "{strategy} {card}");
+                        assert_eq!(shop.charged(&id).await, (0, 0), "{strategy} {card}");
                     }
                     _ => {
                         assert_eq!(answer.status, 201, "{strategy} {card}: {}", answer.text);
-                        assert_eq!(suite.charged(&id).await, (1, 1000), "{strategy} {card}");
+                        assert_eq!(shop.charged(&id).await, (1, 1000), "{strategy} {card}");
                     }
                 }
             }
         }))
         .await;
-        assert_eq!(suite.sold("gala").await, 12);
-        suite.stop().await;
+        assert_eq!(shop.sold("gala").await, 12);
+        shop.stop().await;
     }
 
     async fn the_last_ticket_is_sold_once(db: TestDb) {
-        let suite = Suite::start(db).await;
+        let shop = Shop::start(db).await;
         for strategy in PROMISING {
-            suite.event(strategy, 1, json!({})).await;
+            shop.event(strategy, 1, json!({})).await;
             let burst = (0..20).map(|n| {
-                let suite = &suite;
+                let shop = &shop;
                 async move {
                     let wish = cart(&format!("buyer-{n}"), strategy, "card_ok");
-                    suite.buy(n, strategy, strategy, &wish).await
+                    shop.buy(n, strategy, strategy, &wish).await
                 }
             });
             let answers = join_all(burst).await;
             let outcomes = outcomes(&answers);
             assert_eq!(outcomes.get("201 "), Some(&1), "{strategy}: {outcomes:?}");
             assert!(answers.iter().all(|answer| matches!(answer.status, 201 | 409 | 503)), "{outcomes:?}");
-            assert_eq!(suite.sold(strategy).await, 1);
+            assert_eq!(shop.sold(strategy).await, 1);
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 
     async fn thirty_at_once_with_one_key_are_charged_once(db: TestDb) {
-        let suite = Suite::start(db).await;
-        suite.event("gala", 100, json!({})).await;
+        let shop = Shop::start(db).await;
+        shop.event("gala", 100, json!({})).await;
         for strategy in PROMISING {
             let wish = cart(strategy, "gala", "card_lost_reply");
-            let storm = (0..30).map(|turn| suite.buy(turn, "k-1", strategy, &wish));
+            let storm = (0..30).map(|turn| shop.buy(turn, "k-1", strategy, &wish));
             let answers = join_all(storm).await;
             for answer in &answers {
                 let expected = answer.status == 201 || answer.slug() == "purchase-in-progress";
                 assert!(expected, "{strategy}: {} {}", answer.status, answer.text);
             }
             let bought = answers.iter().find(|answer| answer.status == 201).expect("one of them drove it");
-            assert_eq!(suite.charged(&bought.id()).await, (1, 1000), "{strategy}");
-            assert!(suite.buy(0, "k-1", strategy, &wish).await.replayed());
+            assert_eq!(shop.charged(&bought.id()).await, (1, 1000), "{strategy}");
+            assert!(shop.buy(0, "k-1", strategy, &wish).await.replayed());
         }
-        assert_eq!(suite.sold("gala").await, 3);
-        suite.stop().await;
+        assert_eq!(shop.sold("gala").await, 3);
+        shop.stop().await;
     }
 
     async fn what_inventory_refuses_is_answered_by_name(db: TestDb) {
-        let suite = Suite::start(db).await;
-        suite.event("limited", 100, json!({ "max_per_buyer": 2 })).await;
-        suite.event("yen", 100, json!({ "price": { "amount_minor": 100, "currency": "JPY" } })).await;
+        let shop = Shop::start(db).await;
+        shop.event("limited", 100, json!({ "max_per_buyer": 2 })).await;
+        shop.event("yen", 100, json!({ "price": { "amount_minor": 100, "currency": "JPY" } })).await;
         let dear = json!({ "price": { "amount_minor": i64::MAX, "currency": "EUR" } });
-        suite.event("dear", 100, dear).await;
+        shop.event("dear", 100, dear).await;
         let cart = |lines: &[(&str, i64)]| {
             let mut wish = order("ann", 1);
             let lines = lines.iter().map(|(event, quantity)| json!({ "event_id": event, "quantity": quantity }));
@@ -225,49 +225,49 @@ for_each_engine! {
             ("nowhere", &[("limited", 1), ("nowhere", 1)], 422, "unknown-event"),
             ("dear", &[("dear", 2)], 400, "invalid-request"),
         ] {
-            let answer = suite.buy(0, key, "raft", &cart(lines)).await;
+            let answer = shop.buy(0, key, "raft", &cart(lines)).await;
             assert_eq!((answer.status, answer.slug().as_str()), (status, slug), "{}", answer.text);
-            let again = suite.buy(1, key, "raft", &cart(lines)).await;
+            let again = shop.buy(1, key, "raft", &cart(lines)).await;
             assert_eq!((again.text, again.status), (answer.text, status));
         }
-        let limit = suite.buy(0, "limit", "raft", &cart(&[("limited", 2), ("limited", 1)])).await.json();
+        let limit = shop.buy(0, "limit", "raft", &cart(&[("limited", 2), ("limited", 1)])).await.json();
         assert_eq!((&limit["event_id"], &limit["limit"]), (&json!("limited"), &json!(2)));
-        let dear = suite.buy(0, "dear", "raft", &cart(&[("dear", 2)])).await.json();
+        let dear = shop.buy(0, "dear", "raft", &cart(&[("dear", 2)])).await.json();
         assert_eq!(dear["errors"][0]["pointer"], "/items");
-        assert_eq!(suite.buy(0, "right", "raft", &cart(&[("limited", 2)])).await.status, 201);
-        suite.stop().await;
+        assert_eq!(shop.buy(0, "right", "raft", &cart(&[("limited", 2)])).await.status, 201);
+        shop.stop().await;
     }
 
     async fn a_cancelled_purchase_is_refunded_and_the_buyer_may_buy_again(db: TestDb) {
-        let suite = Suite::start(db).await;
+        let shop = Shop::start(db).await;
         let free = json!({ "price": { "amount_minor": 0, "currency": "EUR" }, "max_per_buyer": 1 });
-        suite.event("free", 2, free).await;
-        suite.event("gala", 2, json!({ "max_per_buyer": 1 })).await;
+        shop.event("free", 2, free).await;
+        shop.event("gala", 2, json!({ "max_per_buyer": 1 })).await;
         // The price, and what was refunded before.
         for (event, price, refunded) in [("free", 0, 0), ("gala", 1000, 400)] {
-            let id = suite.buy(0, event, "raft", &cart("ann", event, "card_ok")).await.id();
-            assert_eq!(suite.charged(&id).await, (1, price));
+            let id = shop.buy(0, event, "raft", &cart("ann", event, "card_ok")).await.id();
+            assert_eq!(shop.charged(&id).await, (1, price));
             if refunded > 0 {
                 let amount = json!({ "amount_minor": refunded, "currency": "EUR" });
-                let refund = http_client().post(format!("{}/v1/payments/{id}/refunds", suite.billing));
+                let refund = http_client().post(format!("{}/v1/payments/{id}/refunds", shop.billing));
                 let refund = Answer::of(refund.json(&json!({ "id": "part", "amount": amount }))).await;
                 assert_eq!(refund.status, 201, "{}", refund.text);
             }
-            let more = suite.buy(0, &format!("{event}-2"), "raft", &cart("ann", event, "card_ok")).await;
+            let more = shop.buy(0, &format!("{event}-2"), "raft", &cart("ann", event, "card_ok")).await;
             assert_eq!(more.slug(), "limit-reached");
 
-            for checkout in urls(&suite.checkout) {
+            for checkout in urls(&shop.checkout) {
                 let cancelled = Answer::of(http_client().post(format!("{checkout}/v1/purchases/{id}/cancel"))).await;
                 assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("cancelled")), "{event}");
             }
-            assert_eq!(suite.charged(&id).await, (1, 0));
-            let more = suite.buy(0, &format!("{event}-3"), "raft", &cart("ann", event, "card_ok")).await;
+            assert_eq!(shop.charged(&id).await, (1, 0));
+            let more = shop.buy(0, &format!("{event}-3"), "raft", &cart("ann", event, "card_ok")).await;
             assert_eq!(more.status, 201, "{}", more.text);
             // The seat of the cancelled ticket stays sold.
-            assert_eq!(suite.sold(event).await, 2);
-            let late = suite.buy(0, &format!("{event}-4"), "raft", &cart("bob", event, "card_ok")).await;
+            assert_eq!(shop.sold(event).await, 2);
+            let late = shop.buy(0, &format!("{event}-4"), "raft", &cart("bob", event, "card_ok")).await;
             assert_eq!(late.slug(), "sold-out");
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 }

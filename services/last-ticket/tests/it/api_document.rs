@@ -12,17 +12,17 @@ const LINK_CODE: &str = "what-the-link-ends-with";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_example_works_from_the_top_of_the_page_to_its_end() {
-    let suite = AllInOne::with(|config| {
+    let shop = AllInOne::with(|config| {
         config.presenter.presenter_token = Secret::new(TOKEN);
         config.link_code = Secret::new(LINK_CODE);
     })
     .await;
-    let document = suite.door.get("/openapi.json").await.is(200).body;
+    let document = shop.door.get("/openapi.json").await.is(200).body;
     let operations = operations(&document);
     assert_eq!((operations[0].0, operations[3].0), ("/v1/events", "/v1/purchases"));
     let mut newest_id = String::new();
     for (path, method, operation) in operations {
-        let reply = send(example(&suite.door, path, method, operation, &newest_id)).await;
+        let reply = send(example(&shop.door, path, method, operation, &newest_id)).await;
         let is_described = operation["responses"].get(reply.status.to_string()).is_some();
         assert!(reply.status < 300 && is_described, "{method} {path}: {reply:?}");
         if let Some(location) = reply.header("location") {
@@ -32,15 +32,15 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
             assert_eq!(reply.body["verdict"], "pass", "{}", reply.body);
         }
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_route_that_is_passed_on_has_all_parameters_and_statuses_of_its_service() {
-    let suite = AllInOne::on_sqlite().await;
-    let document = suite.door.get("/openapi.json").await.is(200).body;
+    let shop = AllInOne::on_sqlite().await;
+    let document = shop.door.get("/openapi.json").await.is(200).body;
     for (tag, service) in [("events", "inventory"), ("purchases", "checkout")] {
-        let behind = suite.door.get(&format!("/openapi/{service}.json")).await.is(200).body;
+        let behind = shop.door.get(&format!("/openapi/{service}.json")).await.is(200).body;
         for (path, method, public) in
             operations(&document).into_iter().filter(|(.., it)| it["tags"][0] == tag)
         {
@@ -54,7 +54,7 @@ async fn a_route_that_is_passed_on_has_all_parameters_and_statuses_of_its_servic
             }
         }
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 /// Returns path, method and description of all operations, in the order of the page.

@@ -65,24 +65,24 @@ async fn pauses(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_a_standby_and_on_a_read_only_server_nothing_is_done_and_no_part_is_ready() {
     let Some(db) = testkit::own_postgres().await else { return };
-    let suite = AllInOne::in_database(db).await;
-    let (db, strategies) = (suite.db(), ["raft", "atomic", "row", "advisory"]);
+    let shop = AllInOne::in_database(db).await;
+    let (db, strategies) = (shop.db(), ["raft", "atomic", "row", "advisory"]);
     let promote = async || db.administer(&["select pg_promote()"]).await;
-    pauses(&suite.door, "standby", &strategies, async || db.become_standby().await, promote).await;
+    pauses(&shop.door, "standby", &strategies, async || db.become_standby().await, promote).await;
 
     let read_only = async |value: &str| {
         let set = format!("alter system set default_transaction_read_only = {value}");
         db.administer(&[&set, "select pg_reload_conf()"]).await;
     };
     pauses(
-        &suite.door,
+        &shop.door,
         "read-only",
         &strategies,
         async || read_only("on").await,
         async || read_only("off").await,
     )
     .await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 /// Runs a script that may mount a file system, with `$0` as its folder. The mount is visible only to that process.

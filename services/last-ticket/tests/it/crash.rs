@@ -1,11 +1,11 @@
-//! The whole suite is killed with `kill -9`: in the middle of a burst, and when its disk is full. The databases then have
+//! The whole shop is killed with `kill -9`: in the middle of a burst, and when its disk is full. The databases then have
 //! purchases in every state, holds without a client, payments that were not captured, and locks of dead sessions. The next start
 //! must finish all of them.
 
 use std::time::{Duration, Instant};
 
 use buyers::{Order, Record};
-use last_ticket::SuiteConfig;
+use last_ticket::ShopConfig;
 use service_kit::args::defaults;
 use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
@@ -20,9 +20,9 @@ const BUYERS: u32 = if thorough::enabled!() { 200 } else { 60 };
 const SALES: u64 = if thorough::enabled!() { 15 } else { 5 };
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
-/// How long the suite holds the seats of a purchase.
+/// How long the shop holds the seats of a purchase.
 const HOLD_TTL: Duration = Duration::from_secs(60);
-/// How long the suite may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for the holds to expire.
+/// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for the holds to expire.
 const IN_ORDER_WITHIN: Duration = Duration::from_secs(50);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,7 +120,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
 /// for billing's claim of a payment, and for the work.
 #[test]
 fn the_default_waits_after_a_crash_fit_into_the_promised_time() {
-    let (shop, checkout, billing): (SuiteConfig, checkout::Config, billing::Config) =
+    let (shop, checkout, billing): (ShopConfig, checkout::Config, billing::Config) =
         (defaults(), defaults(), defaults());
     let waits = shop.session_ttl
         + shop.recovery_stale

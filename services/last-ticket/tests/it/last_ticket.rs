@@ -13,19 +13,19 @@ const AT_ONCE: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_ticket_is_sold_once_in_each_repetition() {
-    let suite = AllInOne::on_sqlite().await;
-    sells_the_last_ticket_once(&suite, BUYERS, REPETITIONS).await;
-    suite.stop().await;
+    let shop = AllInOne::on_sqlite().await;
+    sells_the_last_ticket_once(&shop, BUYERS, REPETITIONS).await;
+    shop.stop().await;
 }
 
 /// Sells many last tickets, each to the same buyers.
-pub(crate) async fn sells_the_last_ticket_once(suite: &AllInOne, buyers: u32, repetitions: u32) {
+pub(crate) async fn sells_the_last_ticket_once(shop: &AllInOne, buyers: u32, repetitions: u32) {
     let repetitions = futures::stream::iter(0..repetitions);
-    repetitions.for_each_concurrent(AT_ONCE, |repetition| one(suite, buyers, repetition)).await;
+    repetitions.for_each_concurrent(AT_ONCE, |repetition| one(shop, buyers, repetition)).await;
 }
 
-async fn one(suite: &AllInOne, buyers: u32, repetition: u32) {
-    let event = suite.door.event(&format!("last-{repetition}"), 1).await;
+async fn one(shop: &AllInOne, buyers: u32, repetition: u32) {
+    let event = shop.door.event(&format!("last-{repetition}"), 1).await;
     let orders = (0..buyers).map(|index| order(Strategy::Raft, "last", index, &[(&event, 1)]));
     // The buyers are the same in each repetition, so the keys must differ.
     let orders = orders.map(|order| buyers::Order {
@@ -33,13 +33,13 @@ async fn one(suite: &AllInOne, buyers: u32, repetition: u32) {
         ..order
     });
     // On a busy machine, the first answer of each buyer can be 202 or 503.
-    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::UntilKnown).records().await;
+    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilKnown).records().await;
     assert_allowed(&records);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 
-    let charges = suite.door.charges_by_key(&event).await;
+    let charges = shop.door.charges_by_key(&event).await;
     assert_eq!(charges.values().sum::<i64>(), 1, "repetition {repetition}: {charges:?}");
-    let stock = suite.door.shop.event(&event).await.unwrap();
+    let stock = shop.door.shop.event(&event).await.unwrap();
     assert_eq!((stock.available, stock.held, stock.sold), (0, 0, 1), "repetition {repetition}");
 }

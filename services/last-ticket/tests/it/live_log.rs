@@ -13,8 +13,8 @@ const WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     let items = json!([{ "event_id": door.event("gala", 1).await, "quantity": 1 }]);
     let order = json!({ "buyer": "ana", "items": items, "card": "card_ok" });
     let purchase = send(door.purchase("key", &order)).await.is(201).body;
@@ -39,14 +39,14 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     })
     .await;
     door.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_its_followers_has_no_majority() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     let leader = door.lock_leader().await;
     for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
         let isolate = door.request(Method::PUT, &format!("/v1/faults/raft.peer/{follower}"));
@@ -58,5 +58,5 @@ async fn a_leader_without_its_followers_has_no_majority() {
         .await;
     }
     assert_eq!(door.get("/v1/topology").await.body["cluster"]["connected_ids"], json!([leader]));
-    suite.stop().await;
+    shop.stop().await;
 }

@@ -34,9 +34,9 @@ fn hold(door: &Door, port: u16, event: &str, strategy: &str) -> RequestBuilder {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_suite_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody() {
-    let suite = AllInOne::guarded_by(token()).await;
-    let door = &suite.door;
+async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody() {
+    let shop = AllInOne::guarded_by(token()).await;
+    let door = &shop.door;
     let event = door.event("gala", 3).await;
     let order =
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
@@ -61,19 +61,19 @@ async fn the_suite_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobod
     })
     .await;
     assert!(!topology.to_string().contains(TOKEN), "{topology}");
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_cluster() {
-    let suite = AllInOne::guarded_by(token()).await;
-    let door = &suite.door;
+    let shop = AllInOne::guarded_by(token()).await;
+    let door = &shop.door;
     door.event("gala", 3).await;
     let lock_urls: Vec<_> =
         door.ports().lock_clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     for lock_token in [None, Secret::new("a-guess")] {
         let shutdown = CancellationToken::new();
-        let database = format!("sqlite://{}", suite.data_dir().join("inventory.db").display());
+        let database = format!("sqlite://{}", shop.data_dir().join("inventory.db").display());
         let cluster = LockArgs { lock_urls: lock_urls.clone(), lock_token };
         let stranger = inventory::Config {
             service: ServiceArgs::new("inventory-3", database),
@@ -91,7 +91,7 @@ async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_clust
         let stranger_door = boxoffice::start(stranger_door, shutdown.clone()).await.unwrap();
         let told = testkit::eventually(SOON, "a front door that is refused to say so", async || {
             let ready = send(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
-            let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
+            let why = ready.body["checks"]["shop"]["detail"].as_str().unwrap_or_default();
             why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)
         })
         .await;
@@ -101,5 +101,5 @@ async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_clust
             part.join().await.unwrap();
         }
     }
-    suite.stop().await;
+    shop.stop().await;
 }

@@ -23,8 +23,8 @@ async fn buyers_with_different_strategies_are_sold_every_seat_once() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_buyers_with_different_strategies_are_sold_every_seat_once() {
-    if let Some(suite) = AllInOne::on_postgres().await {
-        sells_every_seat_once(suite).await;
+    if let Some(shop) = AllInOne::on_postgres().await {
+        sells_every_seat_once(shop).await;
     }
 }
 
@@ -32,10 +32,10 @@ fn strategy(buyer: u32) -> Strategy {
     [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][buyer as usize % 3]
 }
 
-async fn sells_every_seat_once(suite: AllInOne) {
+async fn sells_every_seat_once(shop: AllInOne) {
     let rounds = std::env::var("MIXED_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     for round in 1..=rounds {
-        let event = suite.door.event(&format!("mixed-{round}"), SEATS).await;
+        let event = shop.door.event(&format!("mixed-{round}"), SEATS).await;
         let orders = (0..BUYERS).map(|index| {
             let order = order(strategy(index), "mixed", index, &[(&event, 1)]);
             // Without a pause the others, which wait for no lock, are finished before the first lock is granted.
@@ -43,18 +43,18 @@ async fn sells_every_seat_once(suite: AllInOne) {
             let fault = (order.strategy != Strategy::Raft).then(|| pause.parse().unwrap());
             buyers::Order { idempotency_key: format!("{event}-{index}"), fault, ..order }
         });
-        let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::UntilKnown).records().await;
+        let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilKnown).records().await;
         assert_allowed(&records);
         let mut sold_under = BTreeMap::new();
         for record in records.iter().filter(|record| record.answer.is_completed()) {
             *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
         }
         assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
-        let audit = suite.door.at_rest(&event, WITHIN).await;
+        let audit = shop.door.at_rest(&event, WITHIN).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 /// The servers that the correct strategies need beside the lock cluster.
@@ -69,18 +69,18 @@ impl Rivals {
         Some(Self { etcd: etcd?, consul: consul? })
     }
 
-    /// Starts a suite with these servers. Returns it, and the correct strategies that it offers.
-    pub(crate) async fn suite(&self, db: TestDb) -> (AllInOne, Vec<Strategy>) {
-        let suite = AllInOne::start(Some(db), |config| {
+    /// Starts a shop with these servers. Returns it, and the correct strategies that it offers.
+    pub(crate) async fn shop(&self, db: TestDb) -> (AllInOne, Vec<Strategy>) {
+        let shop = AllInOne::start(Some(db), |config| {
             config.rivals.etcd_urls = vec![self.etcd.url()];
             config.rivals.consul_url = Some(self.consul.url());
         })
         .await;
-        let offered = suite.door.get("/v1/strategies").await.body["strategies"].take();
+        let offered = shop.door.get("/v1/strategies").await.body["strategies"].take();
         let mut strategies: Vec<Strategy> = serde_json::from_value(offered).unwrap();
         strategies.retain(|strategy| strategy.promises());
         assert!(strategies.len() >= 6, "{strategies:?}");
-        (suite, strategies)
+        (shop, strategies)
     }
 }
 
@@ -88,32 +88,32 @@ testkit::for_each_engine! {
     #[thorough::only]
     async fn no_pair_of_correct_strategies_refuses_a_buyer_or_counts_a_stale_token(db: TestDb) {
         let Some(rivals) = Rivals::start().await else { return };
-        let (suite, strategies) = rivals.suite(db).await;
+        let (shop, strategies) = rivals.shop(db).await;
         for (at, &one) in strategies.iter().enumerate() {
             for &other in &strategies[at + 1..] {
-                pair_sells_every_seat_at_once(&suite, [one, other]).await;
+                pair_sells_every_seat_at_once(&shop, [one, other]).await;
             }
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 }
 
-async fn pair_sells_every_seat_at_once(suite: &AllInOne, pair: [Strategy; 2]) {
-    let event = suite.door.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
+async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
+    let event = shop.door.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
     let orders = (0..16).map(|index| buyers::Order {
         idempotency_key: format!("{event}-{index}"),
         // So that the sections of the two strategies overlap.
         fault: Some("inventory.critical-section=delay=5ms".parse().unwrap()),
         ..order(pair[index as usize % 2], "pair", index, &[(&event, 1)])
     });
-    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::Once).records().await;
+    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::Once).records().await;
     assert_eq!(
         outcomes(&records).into_values().collect::<Vec<_>>(),
         [12, 4],
         "{event}: {:?}",
         outcomes(&records)
     );
-    let audit = suite.door.at_rest(&event, WITHIN).await;
+    let audit = shop.door.at_rest(&event, WITHIN).await;
     assert_kept(&audit);
     assert_eq!((audit.sold, audit.stale_tokens_rejected), (12, 0), "{event}");
 }

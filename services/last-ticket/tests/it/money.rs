@@ -22,8 +22,8 @@ fn buy(door: &Door, key: &str, event: &EventId, card: &str) -> RequestBuilder {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tickets_whose_authorization_has_expired_are_counted_and_then_cancelled() {
-    let suite = AllInOne::on_sqlite().await;
-    let (door, event) = (&suite.door, suite.door.event("gala", 5).await);
+    let shop = AllInOne::on_sqlite().await;
+    let (door, event) = (&shop.door, shop.door.event("gala", 5).await);
     // Checkout does not learn of the refusal while this fault is armed.
     let fault = |method| door.request(method, "/v1/faults/billing.after-capture");
     send(fault(Method::PUT).json(&json!({ "effect": "delay=3s" }))).await.is(200);
@@ -35,13 +35,13 @@ async fn tickets_whose_authorization_has_expired_are_counted_and_then_cancelled(
     assert_kept(&door.at_rest(&event, SOON).await);
     let ended = door.get(&format!("/v1/purchases/{}", bought["id"].as_str().unwrap())).await.body;
     assert_eq!((&ended["status"], &ended["reason"]), (&json!("cancelled"), &json!("payment-voided")));
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_after_a_commit_and_a_slow_processor_still_sell_the_seat_once() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     let points = [
         "inventory.after-hold",
         "inventory.after-confirm",
@@ -62,17 +62,17 @@ async fn an_error_after_a_commit_and_a_slow_processor_still_sell_the_seat_once()
         assert_eq!((audit.sold, audit.charged), (1, 1), "{fault}");
     }))
     .await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_buyer_at_her_limit_is_refused_a_sold_out_event_alike_by_inventory_and_from_memory() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     let event = door.event_with("gala", json!({ "capacity": 1, "max_per_buyer": 1 })).await;
     send(buy(door, "first", &event, "card_ok")).await.is(201);
     for key in ["a", "b", "c", "c"] {
         send(buy(door, key, &event, "card_ok")).await.problem(409, "sold-out");
     }
-    suite.stop().await;
+    shop.stop().await;
 }

@@ -12,8 +12,8 @@ use crate::support::door::{Door, WITHIN, assert_kept, cart, send, try_send};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stranger_buys_the_event_of_a_scene() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     door.event("gala", 10).await;
     let started = scene::start(door, "sell-twice", "raft", "stable").await.is(200).body;
     scene::click(door, "aa").await;
@@ -23,19 +23,19 @@ async fn no_stranger_buys_the_event_of_a_scene() {
         send(stranger).await.problem(503, "event-on-stage");
     }
     send(door.purchase("k", &cart("ann", "card_ok", &["gala"]))).await.is(201);
-    suite.stop().await;
+    shop.stop().await;
 }
 
 testkit::for_each_engine! {
     async fn a_cart_behind_a_breakpoint_leaves_the_queue_of_its_other_event(db: TestDb) {
         let has_row_locks = db.url().starts_with("postgres");
-        let suite = AllInOne::in_database(db).await;
-        suite.door.event("gala", 20).await;
-        suite.door.event("opera", 20).await;
+        let shop = AllInOne::in_database(db).await;
+        shop.door.event("gala", 20).await;
+        shop.door.event("opera", 20).await;
         for strategy in ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft") {
-            gala_sells_while_opera_is_at_a_breakpoint(&suite.door, strategy).await;
+            gala_sells_while_opera_is_at_a_breakpoint(&shop.door, strategy).await;
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 }
 
@@ -67,14 +67,14 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(door: &Door, strategy: &str) 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_others() {
-    let suite = AllInOne::on_sqlite().await;
-    scene::start(&suite.door, "sell-twice", "raft", "stable").await.is(200);
+    let shop = AllInOne::on_sqlite().await;
+    scene::start(&shop.door, "sell-twice", "raft", "stable").await.is(200);
     let vote = async |door: &Door, voter: String, guess: bool| {
         let counted = door.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
         counted.body["scene"]["votes"].clone()
     };
     // Each door has its own connection.
-    let [early, flood, late] = [(); 3].map(|()| Door::at(suite.door.ports()));
+    let [early, flood, late] = [(); 3].map(|()| Door::at(shop.door.ports()));
     vote(&early, "early".to_owned(), true).await;
     for number in 0..2010 {
         vote(&flood, format!("flood-{number}"), false).await;
@@ -83,7 +83,7 @@ async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_oth
         vote(&late, "late".to_owned(), true).await,
         json!({ "yes": 2, "no": 1998, "is_closed": false })
     );
-    suite.stop().await;
+    shop.stop().await;
 }
 
 async fn waiters(door: &Door) -> usize {
@@ -94,8 +94,8 @@ async fn waiters(door: &Door) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_nothing() {
-    let suite = AllInOne::on_sqlite().await;
-    let (door, ports) = (&suite.door, suite.door.ports());
+    let shop = AllInOne::on_sqlite().await;
+    let (door, ports) = (&shop.door, shop.door.ports());
     let gala = door.event("gala", 10).await;
     let order = cart("ann", "card_ok", &["gala"]);
     let payment =
@@ -126,7 +126,7 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
     door.assert_untouched(&gala).await;
     assert_eq!(door.ledger(vec![PaymentId::parse("left").unwrap()]).await, []);
     client.close().await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 async fn fence_rows(url: &str) -> Vec<String> {
@@ -137,8 +137,8 @@ async fn fence_rows(url: &str) -> Vec<String> {
 testkit::for_each_engine! {
     async fn a_request_that_has_done_nothing_leaves_no_row_in_a_fence(db: TestDb) {
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
-        let suite = AllInOne::in_database(db).await;
-        let door = &suite.door;
+        let shop = AllInOne::in_database(db).await;
+        let door = &shop.door;
         let gala = door.event("gala", 10).await;
         let buy = |key: &str| door.purchase(key, &cart("ann", "card_ok", &["gala"]));
         let payment = json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
@@ -157,7 +157,7 @@ testkit::for_each_engine! {
         }
         send(buy("no-server-raft")).await.is(201);
         assert_kept(&door.at_rest(&gala, WITHIN).await);
-        suite.stop().await;
+        shop.stop().await;
     }
 
     async fn a_start_deletes_the_fence_rows_that_a_crash_has_left(db: TestDb) {
@@ -167,13 +167,13 @@ testkit::for_each_engine! {
             Connection::open(&db.url_for(service)).await.texts(rows).await;
         }
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
-        let suite = AllInOne::in_database(db).await;
+        let shop = AllInOne::in_database(db).await;
         for url in &urls {
             eventually(WITHIN, "only the row with an owner", async || {
                 (fence_rows(url).await == ["used"]).then_some(())
             })
             .await;
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 }

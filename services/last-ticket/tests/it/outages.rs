@@ -17,19 +17,19 @@ const SALES: u64 = 10;
 const DOWN: Duration = Duration::from_secs(1);
 
 /// Runs a round, and calls `fail` in the middle of it.
-async fn sells_on_after(suite: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
-    let event = suite.door.event(&format!("outage-{strategy}"), SEATS).await;
+async fn sells_on_after(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
+    let event = shop.door.event(&format!("outage-{strategy}"), SEATS).await;
     let orders = (0..BUYERS).map(|index| {
         let order = order(strategy, "outage", index, &[(&event, 1)]);
         buyers::Order { idempotency_key: format!("{event}-{index}"), ..order }
     });
-    let mut crowd = Crowd::release(&suite.door.shop, orders.collect(), Manner::UntilKnown);
+    let mut crowd = Crowd::release(&shop.door.shop, orders.collect(), Manner::UntilKnown);
     crowd.has_sold(SALES).await;
     fail().await;
     let records = crowd.records().await;
     eprintln!("{strategy}: {:?}", outcomes(&records));
     assert_allowed(&records);
-    let audit = suite.door.at_rest(&event, Duration::from_secs(60)).await;
+    let audit = shop.door.at_rest(&event, Duration::from_secs(60)).await;
     // Redis promises nothing: without its keys, two buyers can be inside.
     if strategy.promises() {
         assert_kept(&audit);
@@ -49,20 +49,20 @@ async fn is_down(server: &mut LockServer) {
 async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed() {
     let servers = ["redis", "etcd", "consul"].map(LockServer::start);
     let [Some(mut redis), Some(mut etcd), Some(mut consul)] = servers_of(servers).await else { return };
-    let suite = AllInOne::with(|config| {
+    let shop = AllInOne::with(|config| {
         config.rivals.redis_url = Some(redis.url());
         config.rivals.etcd_urls = vec![etcd.url()];
         config.rivals.consul_url = Some(consul.url());
     })
     .await;
-    sells_on_after(&suite, Strategy::Redis, async || redis.flush().await).await;
-    sells_on_after(&suite, Strategy::Etcd, async || is_down(&mut etcd).await).await;
-    sells_on_after(&suite, Strategy::Consul, async || is_down(&mut consul).await).await;
-    let event = suite.door.event("redis-down", SEATS).await;
+    sells_on_after(&shop, Strategy::Redis, async || redis.flush().await).await;
+    sells_on_after(&shop, Strategy::Etcd, async || is_down(&mut etcd).await).await;
+    sells_on_after(&shop, Strategy::Consul, async || is_down(&mut consul).await).await;
+    let event = shop.door.event("redis-down", SEATS).await;
     redis.kill().await;
-    let refused = suite.door.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWN * 60).await;
+    let refused = shop.door.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWN * 60).await;
     assert_eq!((refused.label().as_str(), refused.is_allowed()), ("503 strategy-unavailable", true));
-    suite.stop().await;
+    shop.stop().await;
 }
 
 async fn servers_of<const N: usize>(
@@ -76,9 +76,9 @@ async fn servers_of<const N: usize>(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sales_continue_after_postgres_was_restarted() {
     let Some(db) = testkit::own_postgres().await else { return };
-    let suite = AllInOne::in_database(db).await;
+    let shop = AllInOne::in_database(db).await;
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
-        sells_on_after(&suite, strategy, async || suite.db().restart()).await;
+        sells_on_after(&shop, strategy, async || shop.db().restart()).await;
     }
-    suite.stop().await;
+    shop.stop().await;
 }

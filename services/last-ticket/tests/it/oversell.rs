@@ -12,37 +12,37 @@ const BUYERS: u32 = if thorough::enabled!() { 150 } else { 50 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raft_atomic_and_optimistic_sell_every_seat_once() {
-    let suite = AllInOne::on_sqlite().await;
+    let shop = AllInOne::on_sqlite().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
-        sells_every_seat_once(&suite, strategy, CAPACITY, BUYERS).await;
+        sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 /// No breakpoint and no delay helps here, because the race must be real. It almost always happens in the first round.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_the_same_burst_oversells_without_any_help() {
-    let (suite, mut seed) = (AllInOne::on_sqlite().await, 0);
+    let (shop, mut seed) = (AllInOne::on_sqlite().await, 0);
     let report = eventually(5 * WITHIN, "a round that oversells", async || {
         seed += 1;
-        Some(run(&suite, Strategy::None, CAPACITY, BUYERS, seed).await).filter(|report| report.oversold > 0)
+        Some(run(&shop, Strategy::None, CAPACITY, BUYERS, seed).await).filter(|report| report.oversold > 0)
     })
     .await;
     assert_eq!(report.fault, None, "nothing was added to make it fail");
     assert_eq!(report.verdict, StrategyVerdict::RaceReproduced, "{}", report.reason);
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_in_each_process_does_not_help_two_processes() {
-    let suite = AllInOne::on_sqlite().await;
-    oversells(&suite.door, Strategy::Process).await;
-    suite.stop().await;
+    let shop = AllInOne::on_sqlite().await;
+    oversells(&shop.door, Strategy::Process).await;
+    shop.stop().await;
 }
 
 /// A round that keeps all promises.
-pub(crate) async fn sells_every_seat_once(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
-    let report = run(suite, strategy, capacity, buyers, 1).await;
+pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
+    let report = run(shop, strategy, capacity, buyers, 1).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
     assert_eq!(report.sold, i64::from(capacity), "{strategy}");
     let broken = [
@@ -78,7 +78,7 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
     assert_eq!(door.at_rest(&event, WITHIN).await.oversold, tickets - 1, "{strategy}");
 }
 
-async fn run(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, seed: u64) -> RoundReport {
+async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, seed: u64) -> RoundReport {
     let plan = Plan {
         seed,
         capacity,
@@ -87,5 +87,5 @@ async fn run(suite: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, s
         rest_timeout: WITHIN,
         ..Plan::new(RunId::named(strategy.name()), strategy)
     };
-    round::run(&suite.door.shop, &plan, &Progress::default()).await.expect("a round")
+    round::run(&shop.door.shop, &plan, &Progress::default()).await.expect("a round")
 }

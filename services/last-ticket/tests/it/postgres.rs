@@ -18,35 +18,35 @@ const LAST_TICKETS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversell() {
-    let Some(suite) = AllInOne::on_postgres().await else {
+    let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
-        sells_every_seat_once(&suite, strategy, CAPACITY, BUYERS).await;
+        sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
     for strategy in [Strategy::None, Strategy::Process] {
-        oversells(&suite.door, strategy).await;
+        oversells(&shop.door, strategy).await;
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_a_card_is_charged_twice_only_without_a_lock() {
-    let Some(suite) = AllInOne::on_postgres().await else {
+    let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
-    charges_once(&suite, STORM).await;
-    charges_each_click(&suite.door, STORM.triples).await;
-    suite.stop().await;
+    charges_once(&shop, STORM).await;
+    charges_each_click(&shop.door, STORM.triples).await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_postgres_too_the_last_ticket_is_sold_once() {
-    let Some(suite) = AllInOne::on_postgres().await else {
+    let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
-    sells_the_last_ticket_once(&suite, 30, LAST_TICKETS).await;
-    suite.stop().await;
+    sells_the_last_ticket_once(&shop, 30, LAST_TICKETS).await;
+    shop.stop().await;
 }
 
 /// As many buyers as seats, each with one request: all get a ticket.
@@ -84,11 +84,11 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
-    let Some(suite) = AllInOne::on_postgres().await else { return };
+    let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
-        all_succeed(&suite.door, strategy, "before", 4).await;
-        suite.db().end_sessions().await;
-        all_succeed(&suite.door, strategy, "after", 4).await;
+        all_succeed(&shop.door, strategy, "before", 4).await;
+        shop.db().end_sessions().await;
+        all_succeed(&shop.door, strategy, "after", 4).await;
     }
-    suite.stop().await;
+    shop.stop().await;
 }

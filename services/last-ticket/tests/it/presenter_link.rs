@@ -15,8 +15,8 @@ const TOKEN: &str = "the-lasting-token";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_link_gives_the_token_to_one_request() {
-    let suite = AllInOne::on_sqlite().await;
-    let (ports, listen) = (suite.door.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
+    let shop = AllInOne::on_sqlite().await;
+    let (ports, listen) = (shop.door.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
     let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/"]);
     for (flag, ports) in [
@@ -50,5 +50,5 @@ async fn the_printed_link_gives_the_token_to_one_request() {
     answers.retain(|answer| answer.status != 401);
     assert_eq!(answers.len(), 1, "{answers:#?}");
     assert_eq!(answers[0].body["token"], TOKEN);
-    suite.stop().await;
+    shop.stop().await;
 }

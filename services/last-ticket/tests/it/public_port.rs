@@ -196,9 +196,9 @@ async fn all_routes(door: &Door) -> Vec<(&'static str, String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
-    let suite = AllInOne::on_sqlite().await;
-    let public = PublicPort::open(suite.door.ports()).await;
-    for (service, method, path) in all_routes(&suite.door).await {
+    let shop = AllInOne::on_sqlite().await;
+    let public = PublicPort::open(shop.door.ports()).await;
+    for (service, method, path) in all_routes(&shop.door).await {
         let route = format!("{method} {path}");
         // The front door also describes the routes that it passes on.
         let row = ROUTES.iter().find(|&&(s, r, caller)| {
@@ -209,15 +209,15 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
         assert_eq!(public.caller(service, &method, &path).await, caller, "{service}: {route}");
     }
     public.close().await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
-    let suite = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;
-    let ports = suite.door.ports().clone();
+    let shop = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;
+    let ports = shop.door.ports().clone();
     // Parts that listen on 127.0.0.1 cannot be reached under the other addresses of this machine, such as this one.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();
     assert!(can_connect(ports.front_door));
@@ -226,15 +226,15 @@ async fn phones_reach_the_front_door_only() {
     for port in inside {
         assert!(!can_connect(port), "port {port} can be reached");
     }
-    suite.door.get("/buy").await.is(200);
-    suite.door.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
-    suite.stop().await;
+    shop.door.get("/buy").await.is(200);
+    shop.door.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
-    let suite = AllInOne::on_sqlite().await;
-    let (door, public) = (&suite.door, PublicPort::open(suite.door.ports()).await);
+    let shop = AllInOne::on_sqlite().await;
+    let (door, public) = (&shop.door, PublicPort::open(shop.door.ports()).await);
     let (room, gala) = (door.event("room-none-1", 100).await, door.event("gala", 1).await);
     // Without a lock, all buyers would read the stock before the first one writes it.
     let slow = door.request(Method::PUT, "/v1/faults/inventory.critical-section");
@@ -256,13 +256,13 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     assert_kept(&door.at_rest(&gala, WITHIN).await);
     assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
     public.close().await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_session() {
-    let suite = AllInOne::on_sqlite().await;
-    let (door, public) = (&suite.door, PublicPort::open(suite.door.ports()).await);
+    let shop = AllInOne::on_sqlite().await;
+    let (door, public) = (&shop.door, PublicPort::open(shop.door.ports()).await);
     let (session, purchase) = (Uuid::new_v4().to_string(), "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968");
     // The id of an event is public, also if it is a UUID.
     let event = format!("event/{}", EventId::random());
@@ -295,7 +295,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     let (status, _) = public.ask("POST", &format!("/v1/locks/{event}/break"), TOKEN).await;
     assert_eq!(status, 405, "not even the presenter changes locks here");
     public.close().await;
-    suite.stop().await;
+    shop.stop().await;
 }
 
 /// Texts that look like ids, from all responses to the stranger.
@@ -371,8 +371,8 @@ async fn buy_tickets(shop: Shop, event: EventId, fan: u32, until: Instant) -> Ve
 async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases() {
     let seconds =
         std::env::var("STRANGER_SECONDS").map_or(3, |text| text.parse().expect("a number of seconds"));
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     let event = door.event("gala", 1_000_000).await;
     let public = PublicPort::open(door.ports()).await;
     let mut paths: Vec<_> = all_routes(door).await.into_iter().map(|(.., path)| path).collect();
@@ -413,5 +413,5 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
         seen.0.lock().unwrap().len()
     );
     public.close().await;
-    suite.stop().await;
+    shop.stop().await;
 }

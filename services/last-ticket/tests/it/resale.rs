@@ -21,8 +21,8 @@ async fn numbers(door: &Door, event: &str) -> Value {
 
 testkit::for_each_engine! {
     async fn only_an_event_with_the_setting_gets_its_seats_back(db: TestDb) {
-        let suite = AllInOne::in_database(db).await;
-        let door = &suite.door;
+        let shop = AllInOne::in_database(db).await;
+        let door = &shop.door;
         let again = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
         let once = door.event_with("once", json!({ "capacity": 1 })).await;
         let mut other = door.get("/v1/events/again").await.body;
@@ -53,12 +53,12 @@ testkit::for_each_engine! {
         for event in [again, once] {
             assert_kept(&door.at_rest(&event, WITHIN).await);
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 
     async fn a_purchase_that_is_cancelled_before_its_answer_gets_no_valid_ticket(db: TestDb) {
-        let suite = AllInOne::in_database(db).await;
-        let door = &suite.door;
+        let shop = AllInOne::in_database(db).await;
+        let door = &shop.door;
         let event = door.event_with("again", json!({ "capacity": 1, "resell_cancelled": true })).await;
         let request = || door.purchase("k", &cart("ann", "card_ok", &["again"]));
         let first = tokio::spawn(try_send(request().header("fault", "checkout.after-confirm=delay=300s")));
@@ -69,17 +69,17 @@ testkit::for_each_engine! {
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.returned), (0, 1));
         first.abort();
-        suite.stop().await;
+        shop.stop().await;
     }
 
     #[thorough::only]
     async fn under_each_correct_strategy_cancellations_race_with_buyers(db: TestDb) {
         let Some(rivals) = Rivals::start().await else { return };
-        let (suite, strategies) = rivals.suite(db).await;
+        let (shop, strategies) = rivals.shop(db).await;
         for strategy in strategies {
-            cancellations_race_with_buyers(&suite.door, strategy).await;
+            cancellations_race_with_buyers(&shop.door, strategy).await;
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 }
 

@@ -15,31 +15,31 @@ const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_raft_a_repeat_is_the_stored_answer_and_never_a_second_charge() {
-    let suite = AllInOne::on_sqlite().await;
-    charges_once(&suite, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
-    suite.stop().await;
+    let shop = AllInOne::on_sqlite().await;
+    charges_once(&shop, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_each_click_is_charged() {
-    let suite = AllInOne::on_sqlite().await;
-    charges_each_click(&suite.door, BUYERS).await;
-    suite.stop().await;
+    let shop = AllInOne::on_sqlite().await;
+    charges_each_click(&shop.door, BUYERS).await;
+    shop.stop().await;
 }
 
 /// With `raft`: one purchase and one charge per key.
-pub(crate) async fn charges_once(suite: &AllInOne, size: StormPlan) {
+pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
     let plan = Plan { storm: Some(size), ..Plan::new(RunId::named("raft"), Strategy::Raft) };
-    suite.door.shop.prepare(&plan).await.expect("the events are created");
-    let records = storm::release(&suite.door.shop, &plan, &Progress::default()).await;
+    shop.door.shop.prepare(&plan).await.expect("the events are created");
+    let records = storm::release(&shop.door.shop, &plan, &Progress::default()).await;
     eprintln!("{:?}", outcomes(&records));
     let event = plan.storm_event_id();
-    assert_kept(&suite.door.at_rest(&event, WITHIN).await);
+    assert_kept(&shop.door.at_rest(&event, WITHIN).await);
 
-    let charges = suite.door.charges_by_key(&event).await;
+    let charges = shop.door.charges_by_key(&event).await;
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
     assert!(charges.values().all(|&captures| captures == 1), "{charges:?}");
-    assert_eq!(suite.door.checkout_book(&event).await.purchases.len(), charges.len());
+    assert_eq!(shop.door.checkout_book(&event).await.purchases.len(), charges.len());
 
     let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
     for record in &records {

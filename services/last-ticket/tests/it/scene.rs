@@ -92,8 +92,8 @@ async fn the_steps_work_across_processes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
-    let suite = AllInOne::on_sqlite().await;
-    let door = &suite.door;
+    let shop = AllInOne::on_sqlite().await;
+    let door = &shop.door;
     act(door, "step-first").await.problem(409, "action-refused");
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
     let of_talk = send(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);
@@ -124,13 +124,13 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let InventoryRecords { event, holds, .. } = serde_json::from_value(records).unwrap();
     assert!((holds[0].expires_at - event.created_at).num_minutes() >= 10, "{holds:?}");
     // Both requests still wait, which must not delay the shutdown.
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_has_no_scenes() {
-    let suite = AllInOne::with(|config| config.no_faults = true).await;
-    start(&suite.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
-    assert_eq!(suite.door.get("/v1/events").await.body, json!({ "events": [] }));
-    suite.stop().await;
+    let shop = AllInOne::with(|config| config.no_faults = true).await;
+    start(&shop.door, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
+    assert_eq!(shop.door.get("/v1/events").await.body, json!({ "events": [] }));
+    shop.stop().await;
 }

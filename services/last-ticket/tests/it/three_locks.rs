@@ -17,7 +17,7 @@ const SERVICES: [&str; 3] = ["checkout", "inventory", "billing"];
 const SHORT_SESSIONS: Duration = Duration::from_secs(3);
 const LONG_SESSIONS: Duration = Duration::from_secs(30);
 
-async fn shop(db: TestDb, session_ttl: Duration) -> AllInOne {
+async fn start_shop(db: TestDb, session_ttl: Duration) -> AllInOne {
     AllInOne::start(Some(db), |config| {
         config.session_ttl = session_ttl;
         // With fresh keys, a call that times out on a busy machine would charge again.
@@ -173,7 +173,7 @@ async fn twenty_at_once(door: &Door, service: &'static str, strategies: &[&str],
 
 for_each_engine! {
     async fn twenty_identical_requests_charge_once_only_with_a_protection(db: TestDb) {
-        let suite = shop(db, LONG_SESSIONS).await;
+        let shop = start_shop(db, LONG_SESSIONS).await;
         for (strategies, inside, expected) in [
             (&["none"][..], 3, 3..=i64::MAX),
             // One mutex in each of the two instances.
@@ -184,18 +184,18 @@ for_each_engine! {
             (&["raft", "raft", "unique"], 3, 1..=1),
         ] {
             let charges =
-                join_all(["checkout", "billing"].map(|service| twenty_at_once(&suite.door, service, strategies, inside))).await;
+                join_all(["checkout", "billing"].map(|service| twenty_at_once(&shop.door, service, strategies, inside))).await;
             assert!(charges.iter().all(|times| expected.contains(times)), "{strategies:?} charged {charges:?} times");
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 
     async fn raft_and_unique_notice_each_other_between_read_and_write(db: TestDb) {
-        let suite = shop(db, LONG_SESSIONS).await;
+        let shop = start_shop(db, LONG_SESSIONS).await;
         for (slow, fast) in [("raft", "unique"), ("unique", "raft")] {
             join_all(["checkout", "billing"].map(async |service| {
-                let race = Race::new(&suite.door, service, slow).await;
-                let stop = suite.door.breakpoint(&race.point()).await;
+                let race = Race::new(&shop.door, service, slow).await;
+                let stop = shop.door.breakpoint(&race.point()).await;
                 let slow = tokio::spawn(send(stop.holds(race.request(0, slow))));
                 stop.reached_by(1).await;
                 let reply = send(race.request(1, fast)).await.is(201);
@@ -206,28 +206,28 @@ for_each_engine! {
             }))
             .await;
         }
-        suite.stop().await;
+        shop.stop().await;
     }
 
     async fn only_the_fence_refuses_a_paused_holder_that_writes_after_its_successor(db: TestDb) {
-        let suite = shop(db, SHORT_SESSIONS).await;
-        assert_eq!(paused_holder(&suite.door, "raft", First::Successor).await, [1; 3]);
-        assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::Successor).await, [2; 3]);
-        suite.stop().await;
+        let shop = start_shop(db, SHORT_SESSIONS).await;
+        assert_eq!(paused_holder(&shop.door, "raft", First::Successor).await, [1; 3]);
+        assert_eq!(paused_holder(&shop.door, "raft-unfenced", First::Successor).await, [2; 3]);
+        shop.stop().await;
     }
 
     async fn only_a_checked_write_notices_a_paused_holder_that_writes_before_its_successor(db: TestDb) {
-        let suite = shop(db, SHORT_SESSIONS).await;
-        assert_eq!(paused_holder(&suite.door, "raft", First::PausedHolder).await, [1; 3]);
-        assert_eq!(paused_holder(&suite.door, "raft-unfenced", First::PausedHolder).await, [2; 3]);
-        suite.stop().await;
+        let shop = start_shop(db, SHORT_SESSIONS).await;
+        assert_eq!(paused_holder(&shop.door, "raft", First::PausedHolder).await, [1; 3]);
+        assert_eq!(paused_holder(&shop.door, "raft-unfenced", First::PausedHolder).await, [2; 3]);
+        shop.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_delivered_twice() {
-    let suite = shop(testkit::sqlite(), LONG_SESSIONS).await;
-    let door = &suite.door;
+    let shop = start_shop(testkit::sqlite(), LONG_SESSIONS).await;
+    let door = &shop.door;
     for (strategy, key, inside, too_many) in
         [("none", "fresh", 2, 1), ("raft", "fresh", 1, 0), ("none", "stable", 2, 0)]
     {
@@ -246,13 +246,13 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
             assert_kept(&audit);
         }
     }
-    suite.stop().await;
+    shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn if_there_is_no_majority_each_service_refuses_new_requests_and_answers_retries() {
-    let suite = shop(testkit::sqlite(), LONG_SESSIONS).await;
-    let door = &suite.door;
+    let shop = start_shop(testkit::sqlite(), LONG_SESSIONS).await;
+    let door = &shop.door;
     let earlier = join_all(SERVICES.map(|service| Race::new(door, service, "earlier"))).await;
     for race in &earlier {
         send(race.request(0, "raft")).await.is(201);
@@ -273,5 +273,5 @@ async fn if_there_is_no_majority_each_service_refuses_new_requests_and_answers_r
         assert_eq!((race.times().await, earlier.times().await), (0, 1), "{}", race.service);
     }))
     .await;
-    suite.stop().await;
+    shop.stop().await;
 }

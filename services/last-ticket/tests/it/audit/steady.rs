@@ -19,8 +19,8 @@ const AUDITS_PER_EVENT: usize = 10;
 
 testkit::for_each_engine! {
     async fn a_correct_shop_never_fails_while_it_sells_and_cancels(db: TestDb) {
-        let suite = AllInOne::in_database(db).await;
-        let (door, gala) = (&suite.door, suite.door.event("gala", 10_000).await);
+        let shop = AllInOne::in_database(db).await;
+        let (door, gala) = (&shop.door, shop.door.event("gala", 10_000).await);
         let on_sale = RefCell::new(gala.clone());
         // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
         let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
@@ -65,7 +65,7 @@ testkit::for_each_engine! {
         // A cart may name an event that does not exist. Its purchase is stored, and is not a stray record.
         assert_eq!(buy(door, &EventId::parse("unknown").unwrap(), "cat", "card_ok").await, None);
         door.assert_shop_passes().await;
-        suite.stop().await;
+        shop.stop().await;
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use futures::future::join_all;
-use last_ticket::{Ports, Suite};
+use last_ticket::{Ports, Shop};
 use reqwest::Method;
 use serde_json::json;
 use testkit::{LockServer, Program, TestDb, WallClock, eventually};
@@ -130,7 +130,7 @@ testkit::for_each_engine! {
     async fn the_purchases_that_70437ec_has_left_stuck_end_after_the_upgrade(db: TestDb) {
         let (_dir, config) = stored_shop(Release("70437ec/stuck"), &db).await;
         let door = Door::at(&config.ports);
-        let suite = Suite::start(config, CancellationToken::new()).await.unwrap();
+        let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
         for (name, card, status) in [
             ("cancelled-card-expiring", "card_expiring", "cancelled"),
             ("cancelled-card-ok", "card_ok", "cancelled"),
@@ -138,6 +138,6 @@ testkit::for_each_engine! {
         ] {
             assert_eq!(Purchase { name: name.to_owned(), card }.end(&door).await["status"], status);
         }
-        suite.stop().await.unwrap();
+        shop.stop().await.unwrap();
     }
 }

@@ -269,15 +269,15 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_the_target_shows_the_result() {
-    let suite = AllInOne::on_sqlite().await;
-    let target = format!("127.0.0.1:{}", suite.door.ports().front_door);
+    let shop = AllInOne::on_sqlite().await;
+    let target = format!("127.0.0.1:{}", shop.door.ports().front_door);
     let link = format!("http://{target}/explore ");
     let lab = move || shows_its_effect(&["6", "--guess", "1", "--target", &target]);
     assert!(tokio::task::spawn_blocking(lab).await.unwrap().contains(&link));
-    assert_eq!(suite.door.get("/v1/audience").await.body["poll"]["right"], 1);
-    page_receives(&suite, r#"["the same payment key for each try","ticket","1 × 49.00 EUR"]"#).await;
-    page_receives(&suite, r#""why":"The right answer is: 98 €."#).await;
-    suite.stop().await;
+    assert_eq!(shop.door.get("/v1/audience").await.body["poll"]["right"], 1);
+    page_receives(&shop, r#"["the same payment key for each try","ticket","1 × 49.00 EUR"]"#).await;
+    page_receives(&shop, r#""why":"The right answer is: 98 €."#).await;
+    shop.stop().await;
 }
 
 #[test]

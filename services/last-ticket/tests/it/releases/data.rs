@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use last_ticket::{Suite, SuiteConfig};
+use last_ticket::{Shop, ShopConfig};
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::{Node, NodeConfig, Secret};
 use reqwest::Method;
@@ -32,10 +32,10 @@ struct Recorded {
     ends: String,
 }
 
-pub(super) async fn assert_shop_continues(dir: &Path, config: SuiteConfig) {
+pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let identity = fs::read_to_string(dir.join("lock-node-1/identity")).unwrap();
     let door = Door::at(&config.ports);
-    let suite = Suite::start(config, CancellationToken::new()).await.unwrap();
+    let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
 
     let cluster = send(door.request_on_lock_leader(Method::GET, "/v1/cluster").await).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
@@ -63,7 +63,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: SuiteConfig) {
         assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), WITHIN).await);
     }
     door.assert_shop_passes().await;
-    suite.stop().await.unwrap();
+    shop.stop().await.unwrap();
 }
 
 async fn ends_and_replays(door: &Door, recorded: &Recorded) {
@@ -118,10 +118,10 @@ pub(super) async fn assert_node_continues(dir: &Path) {
 }
 
 /// Unpacks the shop of a release for the engine of `db`. Returns its folder, and the settings that open it.
-pub(crate) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, SuiteConfig) {
+pub(crate) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, ShopConfig) {
     let is_sqlite = db.url().starts_with("sqlite:");
     let dir = release.unpack(if is_sqlite { "sqlite" } else { "postgres" });
-    let mut config = SuiteConfig::on_free_ports(dir.path()).unwrap();
+    let mut config = ShopConfig::on_free_ports(dir.path()).unwrap();
     if !is_sqlite {
         config.database_url = Some(db.url().to_owned());
         for service in ["checkout", "inventory", "billing", "gateway"] {
@@ -134,7 +134,7 @@ pub(crate) async fn stored_shop(release: Release, db: &TestDb) -> (TempDir, Suit
 }
 
 /// Runs statements in the database of a service.
-pub(super) async fn execute(config: &SuiteConfig, service: &str, sql: &str) -> sqlx::Result<()> {
+pub(super) async fn execute(config: &ShopConfig, service: &str, sql: &str) -> sqlx::Result<()> {
     let sql = sqlx::raw_sql(AssertSqlSafe(sql));
     if let Some(server) = &config.database_url {
         let mut connection = PgConnection::connect(&service_db::per_service_url(server, service)).await?;

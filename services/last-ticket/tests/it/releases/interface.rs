@@ -11,12 +11,12 @@ use reqwest::Method;
 use serde_json::Value;
 
 use super::Release;
-use crate::support::SharedSuite;
+use crate::support::SharedShop;
 use crate::support::door::send;
 
 pub(super) async fn no_route_or_field_is_gone(release: Release) {
-    let (documents, suite) = (release.unpack("openapi"), SharedSuite::join().await);
-    let ports = suite.door.ports();
+    let (documents, shop) = (release.unpack("openapi"), SharedShop::join().await);
+    let ports = shop.door.ports();
     let mut gone = Vec::new();
     for (part, port) in [
         ("boxoffice", ports.front_door),
@@ -29,7 +29,7 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
         let then = fs::read_to_string(documents.path().join(format!("{part}.json"))).unwrap();
         let then = offers(&then.parse().unwrap());
         assert!(then.iter().any(|offer| offer.contains(" answer.")), "no field of {part} was found");
-        let today = send(suite.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
+        let today = send(shop.door.request_on(port, Method::GET, "/openapi.json")).await.is(200);
         gone.extend(then.difference(&offers(&today.body)).map(|offer| format!("{part} {offer}")));
     }
     let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();

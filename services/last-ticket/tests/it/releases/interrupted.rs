@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use last_ticket::{Suite, SuiteConfig};
+use last_ticket::{Shop, ShopConfig};
 use lock_node::{Node, NodeConfig};
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
@@ -70,8 +70,8 @@ async fn a_lock_node_that_was_killed_after_the_commit_of_its_upgrade_finishes_it
     assert_node_continues(dir.path()).await;
 }
 
-async fn assert_refused(config: &SuiteConfig, why: &str) {
-    let error = Suite::start(config.clone(), CancellationToken::new()).await.unwrap_err();
+async fn assert_refused(config: &ShopConfig, why: &str) {
+    let error = Shop::start(config.clone(), CancellationToken::new()).await.unwrap_err();
     assert!(format!("{error:#}").contains(why), "{error:#}");
 }
 

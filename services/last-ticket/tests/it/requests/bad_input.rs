@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::json;
 
-use crate::support::SharedSuite;
+use crate::support::SharedShop;
 use crate::support::door::{WITHIN, assert_kept, send};
 
 const JSON: &str = "application/json";
@@ -88,8 +88,8 @@ impl Row {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_bad_body_is_refused_where_it_is_wrong() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let events = [
         door.event("show", 10).await,
         door.event_with("usd", json!({ "price": { "amount_minor": 5000, "currency": "USD" } })).await,
@@ -167,8 +167,8 @@ async fn every_bad_body_is_refused_where_it_is_wrong() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_lines_of_one_event_are_one_wish() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let event = door.event("small", 5).await;
     let lines = |a: u32, b: u32| {
         json!({ "buyer": "bob", "card": "card_ok", "items": [

@@ -5,25 +5,25 @@ use ticketing_types::Strategy;
 
 use crate::support::crowd::outcomes;
 use crate::support::door::{WITHIN, assert_kept};
-use crate::support::{Crowd, Manner, SharedSuite, order};
+use crate::support::{Crowd, Manner, SharedShop, order};
 
 const CARTS: u32 = if thorough::enabled!() { 200 } else { 30 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opposite_carts_are_all_sold_without_a_deadlock() {
-    let suite = SharedSuite::join().await;
-    let a = suite.door.event("cart-a", 1000).await;
-    let b = suite.door.event("cart-b", 1000).await;
+    let shop = SharedShop::join().await;
+    let a = shop.door.event("cart-a", 1000).await;
+    let b = shop.door.event("cart-b", 1000).await;
     let orders = (0..CARTS).map(|index| match index % 2 {
         0 => order(Strategy::Raft, "cart", index, &[(&a, 1), (&b, 1)]),
         _ => order(Strategy::Raft, "cart", index, &[(&b, 1), (&a, 1)]),
     });
-    let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::Once).records().await;
+    let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::Once).records().await;
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold as u32, CARTS, "{:?}", outcomes(&records));
     assert!(records.iter().all(|record| record.answer.tickets.len() == 2));
     for event in [&a, &b] {
-        let audit = suite.door.at_rest(event, WITHIN).await;
+        let audit = shop.door.at_rest(event, WITHIN).await;
         assert_kept(&audit);
         assert_eq!(audit.sold, i64::from(CARTS));
     }

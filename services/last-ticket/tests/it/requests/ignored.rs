@@ -3,14 +3,14 @@
 use reqwest::Method;
 use serde_json::json;
 
-use crate::support::SharedSuite;
+use crate::support::SharedShop;
 use crate::support::door::{cart, send};
 
 const HEADER: &str = "ignored-input";
 
 #[tokio::test]
 async fn unknown_parameters_are_named_within_the_limits() {
-    let suite = SharedSuite::join().await;
+    let shop = SharedShop::join().await;
     let (long, shortened) =
         (format!("/v1/events?{}", "é".repeat(99)), format!("?{}...", "%C3%A9".repeat(31)));
     for (path, named) in [
@@ -23,14 +23,14 @@ async fn unknown_parameters_are_named_within_the_limits() {
         (long.as_str(), Some(shortened.as_str())),
         ("/buy?lang=es", None),
     ] {
-        assert_eq!(suite.door.get(path).await.is(200).header(HEADER), named, "{path}");
+        assert_eq!(shop.door.get(path).await.is(200).header(HEADER), named, "{path}");
     }
 }
 
 #[tokio::test]
 async fn unknown_fields_are_named_and_the_request_is_executed() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let event = json!({ "id": "ignored", "name": "Gala", "capacity": 5, "maxPerBuyer": 2,
         "price": { "amount_minor": 1, "currency": "EUR", "a/b": {} }, "resell": true });
     assert_eq!(
@@ -57,8 +57,8 @@ async fn unknown_fields_are_named_and_the_request_is_executed() {
 
 #[tokio::test]
 async fn each_route_names_an_unknown_parameter_and_names_or_refuses_an_unknown_field() {
-    let suite = SharedSuite::join().await;
-    let document = suite.door.get("/openapi.json").await.body;
+    let shop = SharedShop::join().await;
+    let document = shop.door.get("/openapi.json").await.body;
     for (path, operations) in document["paths"].as_object().unwrap() {
         for (method, operation) in operations.as_object().unwrap() {
             let mut body = operation["requestBody"]["content"]["application/json"]["example"].clone();
@@ -68,7 +68,7 @@ async fn each_route_names_an_unknown_parameter_and_names_or_refuses_an_unknown_f
             let path = path.replace(['{', '}'], "") + "?odd=1";
             let method: Method = method.to_uppercase().parse().unwrap();
             // Not `send`: the body of a stream has no end.
-            let response = suite.door.request(method.clone(), &path).json(&body).send().await.unwrap();
+            let response = shop.door.request(method.clone(), &path).json(&body).send().await.unwrap();
             let named = response.headers().get(HEADER).expect(&path).clone();
             let expected = if !reads_body {
                 "?odd, body"

@@ -4,7 +4,7 @@ use reqwest::header::HeaderValue;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
-use crate::support::SharedSuite;
+use crate::support::SharedShop;
 use crate::support::door::{WITHIN, assert_kept, send};
 
 /// One ticket for the event `headers`.
@@ -14,8 +14,8 @@ fn wish() -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_bad_header_is_refused() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let event = door.event("headers", 10).await;
     let bare = || door.request(Method::POST, "/v1/purchases").json(&wish());
     let with_key =
@@ -58,8 +58,8 @@ async fn every_bad_header_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_stands_for_one_order_of_one_buyer() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let event = door.event("keys", 20).await;
     let order = |buyer: &str, quantity: u32, card: &str| json!({ "buyer": buyer, "items": [{ "event_id": "keys", "quantity": quantity }], "card": card });
     let buy = |key: &str, body: Value| send(door.purchase(key, &body));

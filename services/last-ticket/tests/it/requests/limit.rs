@@ -6,27 +6,27 @@ use ticketing_types::{Buyer, Strategy};
 
 use crate::support::crowd::outcomes;
 use crate::support::door::{WITHIN, assert_kept};
-use crate::support::{Crowd, Manner, SharedSuite, order};
+use crate::support::{Crowd, Manner, SharedShop, order};
 
 const PURCHASES: u32 = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
-    let suite = SharedSuite::join().await;
+    let shop = SharedShop::join().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
         let id = format!("limited-{strategy}");
-        let event = suite.door.event_with(&id, json!({ "capacity": 100, "max_per_buyer": 2 })).await;
+        let event = shop.door.event_with(&id, json!({ "capacity": 100, "max_per_buyer": 2 })).await;
         let orders = (0..PURCHASES).map(|index| buyers::Order {
             idempotency_key: format!("{id}-{index}"),
             buyer: Buyer::parse("greedy").unwrap(),
             ..order(strategy, "limit", index, &[(&event, 1)])
         });
-        let records = Crowd::release(&suite.door.shop, orders.collect(), Manner::Once).records().await;
+        let records = Crowd::release(&shop.door.shop, orders.collect(), Manner::Once).records().await;
         let outcomes = outcomes(&records);
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
-        let audit = suite.door.at_rest(&event, WITHIN).await;
+        let audit = shop.door.at_rest(&event, WITHIN).await;
         assert_kept(&audit);
         assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
     }

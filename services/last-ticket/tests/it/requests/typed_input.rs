@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use ticketing_types::context::FAULT_POINTS;
 
-use crate::support::SharedSuite;
+use crate::support::SharedShop;
 use crate::support::door::send;
 
 fn order(buyer: &str, event: &Value) -> Value {
@@ -12,8 +12,8 @@ fn order(buyer: &str, event: &Value) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_spellings_are_the_same_event_and_the_same_buyer() {
-    let suite = SharedSuite::join().await;
-    let door = &suite.door;
+    let shop = SharedShop::join().await;
+    let door = &shop.door;
     let event = json!({ "name": "Gala", "capacity": 5, "maxPerBuyer": 1, "price": { "amount_minor": 1, "currency": "eur" } });
     let event = door.post("/v1/events", &event).await.is(201).body;
     assert_eq!((&event["price"]["currency"], &event["max_per_buyer"]), (&json!("EUR"), &json!(1)));
@@ -28,8 +28,8 @@ async fn other_spellings_are_the_same_event_and_the_same_buyer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_would_be_misread_is_refused_with_its_cause() {
-    let suite = SharedSuite::join().await;
-    let (door, event) = (&suite.door, suite.door.event("gala", 5).await);
+    let shop = SharedShop::join().await;
+    let (door, event) = (&shop.door, shop.door.event("gala", 5).await);
     let with = |field: &str, value: &str| {
         let mut order = order("ana", &json!(event));
         order[field] = json!(value);

@@ -1,17 +1,17 @@
-//! The suite in the process of the test.
+//! The shop in the process of the test.
 
 use std::path::{Path, PathBuf};
 
-use last_ticket::{Suite, SuiteConfig};
+use last_ticket::{Shop, ShopConfig};
 use service_kit::Secret;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
 
 use super::{Door, free_ports};
 
-/// A suite with empty databases. End the test with [`AllInOne::stop`], which checks that the suite stops cleanly.
+/// A shop with empty databases. End the test with [`AllInOne::stop`], which checks that the shop stops cleanly.
 pub(crate) struct AllInOne {
-    suite: Suite,
+    shop: Shop,
     pub(crate) door: Door,
     data_dir: PathBuf,
     _dir: tempfile::TempDir,
@@ -23,8 +23,8 @@ impl AllInOne {
         Self::start(None, |_| {}).await
     }
 
-    /// A suite with other settings.
-    pub(crate) async fn with(adjust: impl FnOnce(&mut SuiteConfig)) -> Self {
+    /// A shop with other settings.
+    pub(crate) async fn with(adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         Self::start(None, adjust).await
     }
 
@@ -37,13 +37,13 @@ impl AllInOne {
         Some(Self::in_database(testkit::postgres().await?).await)
     }
 
-    /// A suite whose lock cluster requires this token.
+    /// A shop whose lock cluster requires this token.
     pub(crate) async fn guarded_by(lock_token: Secret) -> Self {
         Self::with(|config| config.lock_token = Some(lock_token)).await
     }
 
-    /// A suite in this database, with other settings.
-    pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut SuiteConfig)) -> Self {
+    /// A shop in this database, with other settings.
+    pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         // A burst logs too much to read, unless it is asked for.
         if std::env::var_os("RUST_LOG").is_some() {
             let format = service_kit::LogFormat::Human;
@@ -55,7 +55,7 @@ impl AllInOne {
         // On SQLite, the files of the services are then those that `TestDb::url_for` names.
         let file = db.as_ref().and_then(|db| db.url().strip_prefix("sqlite://"));
         let data_dir = file.and_then(|file| Path::new(file).parent()).unwrap_or(dir.path()).to_owned();
-        let mut config = SuiteConfig {
+        let mut config = ShopConfig {
             data_dir: data_dir.clone(),
             ports: free_ports(),
             database_url: db.as_ref().filter(|_| file.is_none()).map(|db| db.url().to_owned()),
@@ -63,13 +63,13 @@ impl AllInOne {
         };
         adjust(&mut config);
         let door = Door::at(&config.ports);
-        let suite = Suite::start(config, CancellationToken::new()).await.expect("the suite starts");
-        Self { suite, door, data_dir, _dir: dir, db }
+        let shop = Shop::start(config, CancellationToken::new()).await.expect("the shop starts");
+        Self { shop, door, data_dir, _dir: dir, db }
     }
 
     /// The database on PostgreSQL.
     pub(crate) fn db(&self) -> &TestDb {
-        self.db.as_ref().expect("this suite uses PostgreSQL")
+        self.db.as_ref().expect("this shop uses PostgreSQL")
     }
 
     /// The folder of the databases.
@@ -78,6 +78,6 @@ impl AllInOne {
     }
 
     pub(crate) async fn stop(self) {
-        self.suite.stop().await.expect("the suite stops well");
+        self.shop.stop().await.expect("the shop stops well");
     }
 }

@@ -58,7 +58,7 @@ impl Reply {
     }
 }
 
-/// The ports of a suite.
+/// The ports of a shop.
 #[derive(Debug, Clone)]
 pub(crate) struct Door {
     pub(crate) shop: Shop,

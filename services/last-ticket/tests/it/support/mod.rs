@@ -2,8 +2,8 @@
 //!
 //! | file | what it has |
 //! |---|---|
-//! | [`all_in_one`] | the suite in the process of the test |
-//! | [`shared`] | one suite for the tests that only send requests |
+//! | [`all_in_one`] | the shop in the process of the test |
+//! | [`shared`] | one shop for the tests that only send requests |
 //! | [`program`] | the program `last-ticket` |
 //! | [`programs`] | every service as a separate program, to kill them one by one |
 //! | [`door`] | requests to the front door, and the records behind it |
@@ -19,11 +19,11 @@ pub(crate) mod shared;
 pub(crate) use all_in_one::AllInOne;
 pub(crate) use crowd::{Crowd, Manner, order};
 pub(crate) use door::{Door, Reply};
-pub(crate) use shared::SharedSuite;
+pub(crate) use shared::SharedShop;
 
 use last_ticket::Ports;
 
-/// Free ports for a whole suite, which no other test gets.
+/// Free ports for a whole shop, which no other test gets.
 pub(crate) fn free_ports() -> Ports {
     Ports::deal(testkit::free_ports(Ports::COUNT))
 }

@@ -10,7 +10,7 @@ use tokio::process::Command;
 /// How long a start may take. A debug build on a busy machine.
 pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// The command line of a suite in this folder, on these ports.
+/// The command line of a shop in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
     command.arg("--data-dir").arg(data_dir).args(["--port", &ports.front_door.to_string()]);
@@ -43,7 +43,7 @@ pub(crate) async fn start_without_room(data_dir: &Path, ports: &Ports) -> Progra
     spawn(tight, ports).await
 }
 
-/// Starts this command line of a suite, and waits until a purchase would succeed.
+/// Starts this command line of a shop, and waits until a purchase would succeed.
 pub(crate) async fn spawn(command: Command, ports: &Ports) -> Program {
     let mut program = Program::spawn("last-ticket", command).unwrap();
     let url = program.ready(READY_WITHIN).await;

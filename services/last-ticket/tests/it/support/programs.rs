@@ -46,7 +46,7 @@ pub(crate) enum Wiring {
 /// The hosts of the members 1, 2 and 3.
 pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkout", 1)];
 
-/// All programs of the suite.
+/// All programs of the shop.
 pub(crate) struct Programs {
     pub(crate) door: Door,
     wiring: Wiring,

@@ -1,4 +1,4 @@
-//! [`Claim`]: the data folder and the ports of one shop, taken before any of its parts starts.
+//! [`Resources`]: the data folder and the ports of one shop, taken before any of its parts starts.
 //!
 //! Several shops may start on one machine at the same moment. Each listens on all its ports first, so it never has the
 //! address of another shop's part in its settings. The ports of one flag stay together. If they may move, the shop tries
@@ -12,7 +12,7 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow, bail};
 use service_kit::{ReservedPort, free_ports};
 
-use crate::SuiteConfig;
+use crate::ShopConfig;
 
 /// The file whose lock says that a shop uses this folder. The system releases the lock when the process ends.
 const LOCK_FILE: &str = "shop.lock";
@@ -21,24 +21,24 @@ const PORTS_FILE: &str = "ports";
 /// How often free ports are chosen. Another program may take one before the shop listens on it.
 const TRIES: usize = 10;
 
-/// The settings of a shop that owns its data folder and its ports.
+/// The data folder and the ports that a shop owns, with its settings. Dropping it releases them.
 #[derive(Debug)]
-pub struct Claim {
+pub struct Resources {
     /// The settings, with the ports that the shop has got.
-    pub config: SuiteConfig,
+    pub config: ShopConfig,
     moved: Vec<String>,
     // The ports are released first: the next shop in this folder needs them.
     _ports: Vec<ReservedPort>,
     _folder: FolderLock,
 }
 
-impl Claim {
+impl Resources {
     /// Checks the strategy, locks the data folder, and listens on all ports. `may_move` says of a flag, such as
     /// `--gateway-port`, whether other ports may replace those in `config`. The front door's port never moves.
     ///
     /// # Errors
     /// The shop cannot serve its strategy, another shop uses the folder, or a port that may not move is taken.
-    pub async fn take(mut config: SuiteConfig, may_move: impl Fn(&str) -> bool) -> anyhow::Result<Self> {
+    pub async fn take(mut config: ShopConfig, may_move: impl Fn(&str) -> bool) -> anyhow::Result<Self> {
         crate::ready::check_strategy(&config).await?;
         let folder = FolderLock::take(&config.data_dir)?;
         let ports_file = config.data_dir.join(PORTS_FILE);
