@@ -69,7 +69,7 @@ export const PROBLEMS = {
   "currency-mismatch": "El importe y el pago tienen monedas distintas.",
   "over-refund": "Los reembolsos superarían el cobro.",
   "payment-in-progress": `Otra petición trabaja en este pago. ${RETRY}`,
-  "payment-unknown": "El procesador de tarjetas no respondió, y quizá cobró. Repite la petición sin cambios.",
+  "payment-unknown": "La pasarela de pago no respondió, y quizá cobró. Repite la petición sin cambios.",
   // the card gateway
   "card-declined": "El banco simulado rechazó la tarjeta.",
   "authorization-not-found": "La autorización no existe.",
@@ -78,7 +78,7 @@ export const PROBLEMS = {
   "reference-closed": "La referencia se anuló y no admite otra autorización.",
   "key-reused": "La clave de pago ya se usó para otra petición.",
   "exceeds-authorization": "El cobro supera la autorización.",
-  "processor-unavailable": `El procesador falló antes de cobrar. ${RETRY}`,
+  "processor-unavailable": `La pasarela de pago falló antes de cobrar. ${RETRY}`,
   // the lock cluster
   "other": "El cliente del clúster recibió una respuesta desconocida.",
   "admin-disabled": "El nodo no tiene token de administrador.",

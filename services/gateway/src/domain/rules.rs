@@ -77,7 +77,7 @@ pub(crate) enum Refusal {
     CurrencyMismatch,
     #[error("only {refundable_minor} minor units can still be refunded")]
     OverRefund { refundable_minor: i64 },
-    #[error("the processor is not available; nothing was charged")]
+    #[error("the card gateway is not available; nothing was charged")]
     FailedBeforeCharging,
 }
 

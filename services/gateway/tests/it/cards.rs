@@ -49,7 +49,7 @@ testkit::for_each_engine! {
         let lost = gateway.post("/v1/authorizations", authorization("k-1", "p-1", "card_lost_reply")).await;
         assert!(lost.is_err());
         let authorized = gateway.authorize("k-2", "p-1", "card_lost_reply").await;
-        assert_eq!(authorized.status, 201, "to the processor this is a new wish");
+        assert_eq!(authorized.status, 201, "to the card gateway this is a new wish");
         assert!(gateway.post("/v1/captures", capture("k-3", "p-1", authorized.id())).await.is_err());
         assert_eq!(gateway.capture("k-4", "p-1", authorized.id()).await.status, 201);
         assert_eq!(gateway.totals("p-1").await, Some((2, 2, 1000, 0)));

@@ -160,7 +160,7 @@ fn refunds_within_charges(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["gateway", "billing"]);
     let ledger = view.records.gateway.iter().flat_map(|ledger| &ledger.totals);
     let ledger = ledger
-        .map(|totals| ("the processor", &totals.reference, totals.refunded_minor, totals.captured_minor));
+        .map(|totals| ("the card gateway", &totals.reference, totals.refunded_minor, totals.captured_minor));
     let billing = view.records.billing.iter().flat_map(|records| &records.payments);
     let billing =
         billing.map(|payment| ("billing", &payment.id, payment.refunded_minor, payment.captured_minor));

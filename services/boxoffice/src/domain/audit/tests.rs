@@ -67,7 +67,7 @@ fn each_promise_broken_once_is_found() {
             purchases[2].buyer = purchases[1].buyer.clone();
             purchases[2].idempotency_key = purchases[1].idempotency_key.clone();
         }),
-        ("I5", "the processor refunded more than it charged", |b| {
+        ("I5", "the card gateway refunded more than it charged", |b| {
             all_mut(b).3.totals[1].refunded_minor = PRICE + 1;
         }),
         ("I5", "billing refunded more than it charged", |b| {

@@ -1,4 +1,4 @@
-// The card statements of the buyers of a round, from the card processor's ledger. A card with more than one charge is red.
+// The card statements of the buyers of a round, from the card gateway's ledger. A card with more than one charge is red.
 
 import { money } from "../price.js";
 import { nameOf, t } from "../words.js";

@@ -1,6 +1,6 @@
 // A payment whose first reply is lost: billing calls the bank twice, with two payment keys or with one. Time runs downward.
 //
-// The charges are those of the card processor's ledger. The letters stand for the keys, which are long random ids.
+// The charges are those of the card gateway's ledger. The letters stand for the keys, which are long random ids.
 
 import { money } from "../price.js";
 import { t } from "../words.js";

@@ -23,7 +23,7 @@ export const purchase = {
 };
 
 /**
- * Buys with all locks, and with the test card whose first reply the card processor always loses.
+ * Buys with all locks, and with the test card whose first reply the card gateway always loses.
  * @param {import("../shop.js").Shop} shop
  * @param {"fresh" | "stable"} key
  * @returns {Promise<Payment>}
@@ -33,7 +33,7 @@ async function payWith(shop, key) {
   await shop.buy("Ana", eventId, { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key }, "card_lost_reply");
   const { verdict, double_charged: extra } = await shop.audit(eventId);
   const { statements: [{ charges }] } = await shop.call("GET", `/v1/audit/${eventId}/statements`);
-  // The picture has two calls to the card processor.
+  // The picture has two calls to the card gateway.
   expect(charges.length === extra + 1 && (extra === 1 || verdict === "pass"));
   return { eventId, charges };
 }
