@@ -65,7 +65,7 @@ Examples:
 
 Exit status, as in k6: 0 passed · 99 a threshold missed · 100, 101 setup or teardown timed out · 104 a wrong option ·
 105 interrupted · 107 an error in the script · 108 test.abort() · 110 test.fail() · 255 anything else.
-docs/load-tests.md lists what is supported.";
+docs/k6.md lists what is supported.";
 
 /// The shop that is measured.
 #[derive(Debug, Clone, clap::Args)]
