@@ -1,0 +1,33 @@
+{{- /* Refuses what values.schema.json cannot check or explain, before anything is changed. Creates no object. */}}
+
+{{- with .Values.postgres }}
+  {{- if regexMatch "://[^@/]*:.*@|password=" (.url | default "") }}
+    {{- fail "postgres.url has a password. Put it into a Secret, and name that in postgres.passwordSecret.name." }}
+  {{- else if and .url (not (regexMatch `^postgres(ql)?://[^@/\s]+@[^@/?\s]+/[\w-]+(\?\S*)?$` .url)) }}
+    {{- fail "postgres.url must look like postgres://USER@HOST:5432/NAME. Parameters such as ?sslmode=require may follow." }}
+  {{- else if contains "dbname=" (.url | default "") }}
+    {{- fail "postgres.url has the parameter dbname. Write the name only after the host: postgres://USER@HOST:5432/NAME." }}
+  {{- else if ne (empty .url) (empty .passwordSecret.name) }}
+    {{- fail "For your own PostgreSQL, set both postgres.url and postgres.passwordSecret.name." }}
+  {{- end }}
+{{- end }}
+
+{{- $reserved := list
+  "INSTANCE" "LISTEN" "ALLOWED_HOSTS" "DATABASE_URL" "PGPASSWORD" "STOP_DELAY_MS" "(INVENTORY|BILLING|CHECKOUT|GATEWAY|LOCK)_URLS?"
+  "EMBED_LOCK_NODE.*" "LOCK_NODE_(MEMBERS|BOOTSTRAP|DATA_DIR|.*_ADDR)" "(LOCK|PRESENTER).*_(TOKEN|SECRET)(_FILE)?" }}
+{{- range $name, $_ := .Values.env }}
+  {{- if not (regexMatch "^[A-Z][A-Z0-9_]*$" $name) }}
+    {{- fail (printf "env has the name %q. Write it in capitals, such as RUST_LOG." $name) }}
+  {{- else if regexMatch (printf "^(%s)$" (join "|" $reserved)) $name }}
+    {{- fail (printf "The chart sets %s itself, so remove it from env. See values.yaml for allowedHosts and postgres." $name) }}
+  {{- end }}
+{{- end }}
+
+{{- $secret := lookup "v1" "Secret" .Release.Namespace "last-ticket" }}
+{{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" .Release.Name $secret }}
+{{- if ne $owner .Release.Name }}
+  {{- fail (printf "This namespace has the shop %q or its data. Use that release name, or another namespace." $owner) }}
+{{- end }}
+{{- if and (not $secret) (not .Values.postgres.url) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "data-postgres-1") }}
+  {{- fail "The volume data-postgres-1 exists, but the Secret last-ticket with its password is gone. Restore the Secret, or use another namespace." }}
+{{- end }}
