@@ -95,7 +95,7 @@ impl LockCounters {
     }
 
     fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockPrice> {
-        if matches!(strategy, Strategy::None | Strategy::Atomic | Strategy::Optimistic) {
+        if !strategy.takes_lock() {
             return None; // their sections take time, but hold no lock
         }
         let sections = self.increase(earlier, "inventory", SECTIONS, &[strategy.name()])?;
@@ -131,14 +131,18 @@ impl LockCounters {
         })
     }
 
-    /// Returns the earlier and the current metrics of each instance of a service.
+    /// Returns the earlier and the current metrics of each instance of a service. An instance that was found by DNS can be in only
+    /// one of the readings.
     fn pairs<'a>(
         &'a self,
         earlier: &'a Self,
         service: &'a str,
     ) -> impl Iterator<Item = (Option<&'a str>, Option<&'a str>)> {
-        let instances = self.instances.iter().filter(move |((name, _), _)| *name == service);
-        instances.map(|(key, now)| (earlier.instances.get(key).and_then(Option::as_deref), now.as_deref()))
+        let keys: BTreeSet<_> = earlier.instances.keys().chain(self.instances.keys()).collect();
+        keys.into_iter().filter(move |(name, _)| *name == service).map(move |key| {
+            let metrics = |reading: &'a Self| reading.instances.get(key).and_then(Option::as_deref);
+            (metrics(earlier), metrics(self))
+        })
     }
 }
 
@@ -214,6 +218,14 @@ mod tests {
         };
         let (first, second) = (start(), start());
         assert!(second.has_restarted(&first, "billing") && !first.has_restarted(&first, "billing"));
+    }
+
+    #[test]
+    fn an_instance_that_is_no_longer_listed_has_stopped() {
+        let reading = |urls: &[&str]| LockCounters {
+            instances: urls.iter().map(|&url| (("billing", url.to_owned()), Some(String::new()))).collect(),
+        };
+        assert!(reading(&["a"]).has_restarted(&reading(&["a", "b"]), "billing"));
     }
 
     #[test]

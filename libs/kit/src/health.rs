@@ -16,7 +16,7 @@ use axum::{
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Map, Value, json};
 
-use crate::problem::Problem;
+use crate::{problem::Problem, shutdown};
 
 /// How long one check may take; a slower dependency counts as not ready.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,6 +62,9 @@ impl Checks {
                 failed.push(name);
             }
             checks.insert(name.to_owned(), view);
+        }
+        if shutdown::is_announced() {
+            failed.push("it is stopping");
         }
         if failed.is_empty() {
             return Json(json!({ "status": "ready", "checks": checks })).into_response();

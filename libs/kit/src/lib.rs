@@ -8,6 +8,7 @@
 //! | [`input`] | durations and URLs as people type them |
 //! | [`hosts`] | refuses requests that a foreign web page may have sent |
 //! | [`peer`] | calls another service; the outcome is done, not done or **unknown** |
+//! | [`instances`] | the instances of another service: a fixed list, or found by DNS |
 //! | [`Outgoing`] | one request to one instance, over the network or inside this process |
 //! | [`Attempts`] | how often, and after which pauses, something is tried again |
 //! | [`faults`], [`breakpoints`] | fault injection at named points; a request that runs step by step |
@@ -45,6 +46,8 @@ pub mod extract;
 pub mod faults;
 mod health;
 pub mod hosts;
+mod identity;
+pub mod instances;
 pub mod limits;
 mod lookups;
 pub mod machine;

@@ -99,7 +99,7 @@ impl Outgoing {
         response.ok_or_else(|| NoResponse::Lost("the service dropped the request".to_owned()))
     }
 
-    async fn send_over_network(
+    pub(crate) async fn send_over_network(
         &self,
         http: &reqwest::Client,
         base_url: &str,

@@ -8,13 +8,12 @@
 //! `"outcome": "unknown"` promises nothing, whatever its status is.
 //!
 //! A peer has several instances over one database. Calls alternate between them. An instance that refuses the connection is
-//! skipped.
+//! skipped. [`Instances`] knows which instances there are.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
 use bytes::Bytes;
 use http::{HeaderValue, Response};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -24,9 +23,10 @@ use serde::de::DeserializeOwned;
 
 use crate::attempts::Attempts;
 pub use crate::client::{causes, http_client, http_client_builder};
+use crate::instances::Instances;
 use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
-use crate::{input, traces};
+use crate::traces;
 
 /// Why a call did not succeed, by what the caller can do next.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -84,7 +84,7 @@ pub struct Peer {
 #[derive(Debug)]
 struct Inner {
     name: &'static str,
-    base_urls: Vec<String>,
+    instances: Instances,
     next: AtomicUsize,
     http: reqwest::Client,
     timeout: Duration,
@@ -100,27 +100,27 @@ pub struct Answer<T> {
 }
 
 impl Peer {
-    /// A peer with these instances. `timeout` limits each attempt of a call, unless the call has its own.
+    /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt of a call, unless
+    /// the call has its own.
     pub fn new(
         http: &reqwest::Client,
         name: &'static str,
         base_urls: &[String],
         timeout: Duration,
     ) -> anyhow::Result<Self> {
-        ensure!(!base_urls.is_empty(), "no URL is configured for {name}");
-        let base_urls: Result<Vec<_>, _> = base_urls.iter().map(|url| input::http_url(url)).collect();
-        let base_urls = base_urls.map_err(|why| anyhow!("the URL for {name} is not valid: {why}"))?;
-        for url in &base_urls {
-            let shown = input::without_password(url);
-            ensure!(url.starts_with("http://"), "the URL of {name} must start with http://, not {shown}");
-        }
-        let next = AtomicUsize::new(rand::random_range(0..base_urls.len()));
-        Ok(Self { inner: Arc::new(Inner { name, base_urls, next, http: http.clone(), timeout }) })
+        let instances = Instances::new(name, base_urls)?;
+        let next = AtomicUsize::new(rand::random::<u16>().into());
+        Ok(Self { inner: Arc::new(Inner { name, instances, next, http: http.clone(), timeout }) })
     }
 
-    /// The base URLs of the instances, without a slash at the end.
+    /// The base URLs as they were configured, without a slash at the end.
     pub fn base_urls(&self) -> &[String] {
-        &self.inner.base_urls
+        self.inner.instances.configured_urls()
+    }
+
+    /// The instances that get the calls.
+    pub fn instances(&self) -> &Instances {
+        &self.inner.instances
     }
 
     /// Prepares a `GET` request.
@@ -179,19 +179,18 @@ impl Call<'_> {
 
     /// Sends the request once. Skips instances that refuse the connection.
     pub async fn send<T: DeserializeOwned>(&self) -> Result<Answer<T>, CallError> {
-        let Inner { name: peer, base_urls, next, http, .. } = self.peer;
-        let first = next.fetch_add(1, Relaxed);
+        let Inner { name: peer, instances, next, http, .. } = self.peer;
+        instances.wait_for_search().await;
         let (mut request, mut refused) = (self.request.clone(), String::new());
         traces::send(&mut request.headers);
-        for turn in 0..base_urls.len() {
-            let base_url = &base_urls[first.wrapping_add(turn) % base_urls.len()];
-            match request.send(http, base_url, self.timeout).await {
+        for instance in instances.in_turn(next.fetch_add(1, Relaxed)) {
+            match instance.send(http, &request, self.timeout).await {
                 Ok(response) => return classify(peer, &response),
                 Err(NoResponse::NotSent(why)) => refused = why,
                 Err(error) => return Err(CallError::Unknown { peer, reason: error.to_string() }),
             }
         }
-        Err(CallError::Unreachable { peer, reason: refused })
+        Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
     }
 
     /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be repeated.

@@ -25,9 +25,14 @@ use std::{
 };
 
 use anyhow::Context as _;
-use axum::{Router, body::Body, response::IntoResponse};
+use axum::{
+    Router,
+    body::Body,
+    response::{IntoResponse, Response},
+};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use http::{HeaderValue, StatusCode, header};
 use hyper::{
     Request,
     body::{Body as HttpBody, Frame, Incoming, SizeHint},
@@ -47,6 +52,7 @@ use tower::ServiceExt as _;
 
 use crate::{
     hosts::Hosts,
+    identity::{self, Local},
     limits,
     outgoing::Inside,
     problem::{self, Problem},
@@ -188,6 +194,7 @@ async fn serve_connection(
     if let Err(error) = prepare(&stream) {
         tracing::debug!(%error, "cannot set a connection's options");
     }
+    let Ok(local) = stream.local_addr().map(Local) else { return };
     let (slot, was_answered) = (Arc::new(slot), Arc::new(AtomicBool::new(false)));
     let service = service_fn({
         let (slot, was_answered) = (slot.clone(), was_answered.clone());
@@ -199,16 +206,19 @@ async fn serve_connection(
             // An upgraded connection keeps its slot.
             request.extensions_mut().insert(slot.clone());
             request.extensions_mut().insert(remote);
+            request.extensions_mut().insert(local);
             let refused = hosts
                 .check(request.method(), request.headers())
+                .and_then(|()| identity::check(request.headers()))
                 .err()
                 .map(|refusal| problem::complete(refusal.into_response(), request.uri().path()));
             let (router, slot, was_answered) = (router.clone(), slot.clone(), was_answered.clone());
             async move {
-                let response = match refused {
+                let mut response = match refused {
                     Some(refusal) => refusal,
                     None => router.oneshot(request).await?,
                 };
+                close_if_stopping(&mut response);
                 was_answered.store(true, Relaxed);
                 Ok::<_, Infallible>(response.map(|body| Served { body, slot }))
             }
@@ -237,6 +247,14 @@ async fn serve_connection(
     };
     if let Err(error) = result {
         tracing::debug!(%error, "connection ended");
+    }
+}
+
+/// Makes this the last response of its connection if the process is about to stop. Closing an idle connection later would lose a
+/// request that the client sends in the same moment.
+fn close_if_stopping(response: &mut Response) {
+    if crate::shutdown::is_announced() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
 }
 

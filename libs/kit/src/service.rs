@@ -1,6 +1,6 @@
 //! [`HttpService`]: turns the routes of a service into a complete HTTP service.
 //!
-//! Adds what every service offers: `/healthz`, `/readyz`, `/metrics`, `/openapi.json`, `/v1/faults`, and problems for
+//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`, `/v1/faults`, and problems for
 //! unknown paths and methods. Every request to the service's own routes passes the tower layers of `service/layers.rs`.
 //!
 //! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
@@ -9,6 +9,7 @@ mod around;
 mod layers;
 
 use std::fmt;
+use std::sync::Arc;
 
 use axum::{
     Json, Router,
@@ -24,7 +25,14 @@ use utoipa::openapi::{OpenApi, RefOr};
 pub use self::around::around;
 use self::layers::{Layers, complete_problem};
 pub use crate::traces::TRACEPARENT;
-use crate::{faults::Faults, health::Checks, metrics::Metrics, problem::Problem, profile};
+use crate::{
+    faults::Faults,
+    health::Checks,
+    identity,
+    metrics::{Metrics, Sample},
+    problem::Problem,
+    profile,
+};
 
 /// A service instance under construction.
 #[derive(Debug)]
@@ -71,6 +79,16 @@ impl HttpService {
         self
     }
 
+    /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and work.
+    pub fn samples<F, Fut>(mut self, read: F) -> Self
+    where
+        F: Fn() -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<Sample>> + Send + 'static,
+    {
+        self.metrics.read_samples = Some(Arc::new(move || Box::pin(read())));
+        self
+    }
+
     /// Limits the requests in progress; the next one gets 503 `overloaded`.
     pub fn in_flight_max(mut self, requests: usize) -> Self {
         self.in_flight_max = requests;
@@ -104,8 +122,9 @@ impl HttpService {
         let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
         let beside = Router::new()
             .route("/healthz", get(move || async move { Json(alive) }))
+            .route(identity::PATH, identity::route(name, &instance))
             .route("/readyz", get(move || async move { checks.run().await }))
-            .route("/metrics", get(move || async move { scrape(&metrics) }))
+            .route("/metrics", get(move || async move { scrape(&metrics).await }))
             .route(
                 "/openapi.json",
                 get(move || async move { ([(header::CONTENT_TYPE, "application/json")], openapi) }),
@@ -134,9 +153,9 @@ fn with_descriptions(mut openapi: OpenApi) -> OpenApi {
     openapi
 }
 
-fn scrape(metrics: &Metrics) -> impl IntoResponse + use<> {
+async fn scrape(metrics: &Metrics) -> impl IntoResponse + use<> {
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, content_type)], metrics.encode())
+    ([(header::CONTENT_TYPE, content_type)], metrics.scrape().await)
 }
 
 async fn unknown_path(request: Request) -> Problem {

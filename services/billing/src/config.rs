@@ -31,7 +31,7 @@ pub struct Config {
     #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
     pub lock_wait: Duration,
 
-    /// URLs of the card gateway, comma-separated
+    /// URLs of the card gateway, comma-separated, or dns+http://NAME:PORT to find its instances by DNS
     #[arg(long, env = "GATEWAY_URLS", value_delimiter = ',', default_value = "http://127.0.0.1:8401")]
     pub gateway_urls: Vec<String>,
 

@@ -23,7 +23,7 @@ pub struct Config {
     #[command(flatten)]
     pub hosts: Hosts,
 
-    /// URLs of the checkout instances, comma-separated
+    /// URLs of the checkout instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
     #[arg(
         long,
         env = "CHECKOUT_URLS",
@@ -32,7 +32,7 @@ pub struct Config {
     )]
     pub checkout_urls: Vec<String>,
 
-    /// URLs of the inventory instances, comma-separated
+    /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
     #[arg(
         long,
         env = "INVENTORY_URLS",
@@ -41,7 +41,7 @@ pub struct Config {
     )]
     pub inventory_urls: Vec<String>,
 
-    /// URLs of the billing instances, comma-separated
+    /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
     #[arg(
         long,
         env = "BILLING_URLS",
@@ -50,7 +50,7 @@ pub struct Config {
     )]
     pub billing_urls: Vec<String>,
 
-    /// URL of the card gateway. The audit reads its ledger
+    /// URL of the card gateway, or dns+http://NAME:PORT to find its instances by DNS. The audit reads its ledger
     #[arg(long, env = "GATEWAY_URL", default_value = "http://127.0.0.1:8401")]
     pub gateway_url: String,
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use lock_api::Lock;
+use service_kit::instances::is_dns_url;
 use service_kit::{bearer, http_client};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -48,6 +49,10 @@ impl AppState {
         let service = |name, urls: &[String]| Upstream::new(&http, name, urls, None, config.answer_within);
         let authorization = config.cluster.lock_token.as_ref().map(bearer::authorization).transpose()?;
         let nodes = &config.cluster.lock_urls;
+        anyhow::ensure!(
+            !nodes.iter().any(|url| is_dns_url(url)),
+            "the members of the lock cluster are not found by DNS: give --lock-urls one http:// URL for each"
+        );
         let link = config.link_code.clone().zip(config.presenter.presenter_token.clone());
         Ok(Self(Arc::new(Inner {
             services: [
@@ -76,10 +81,11 @@ impl AppState {
     }
 
     /// The lock node that led at the last check.
-    pub(crate) fn leader(&self) -> Option<&Instance> {
+    pub(crate) fn leader(&self) -> Option<Arc<Instance>> {
         let cluster = &self.topology.borrow().cluster;
         let leader = cluster.leader?;
-        self.nodes.instances.get(cluster.nodes.iter().position(|node| node.has_id(leader))?)
+        let at = cluster.nodes.iter().position(|node| node.has_id(leader))?;
+        self.nodes.instances().get(at).cloned()
     }
 
     /// The service or lock cluster that the name of a fault point begins with.

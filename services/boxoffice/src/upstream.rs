@@ -18,6 +18,7 @@ use axum::response::Response;
 use parking_lot::Mutex;
 use reqwest::Url;
 use service_kit::extract::read_body;
+use service_kit::instances::{self, Status};
 use service_kit::{NoResponse, Outgoing, Peer, Problem};
 use ticketing_types::context::new_traceparent;
 use ticketing_types::header::{
@@ -70,7 +71,7 @@ fn only(headers: &HeaderMap, names: &[&'static str]) -> HeaderMap {
 
 /// One instance of a service, or one lock node.
 pub(crate) struct Instance {
-    pub(crate) url: String,
+    target: Arc<instances::Instance>,
     http: reqwest::Client,
     authorization: Option<HeaderValue>,
     /// Requests that wait for a response.
@@ -79,6 +80,10 @@ pub(crate) struct Instance {
 }
 
 impl Instance {
+    pub(crate) fn url(&self) -> &str {
+        self.target.url()
+    }
+
     /// Sends a request, and returns the response without the headers that are not for clients.
     pub(crate) async fn send(
         &self,
@@ -96,7 +101,7 @@ impl Instance {
         let _waiting = Waiting(&self.waiting);
         let mut request = request.clone();
         request.headers.extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
-        let mut response = request.send(&self.http, &self.url, timeout).await.inspect_err(|error| {
+        let mut response = self.target.send(&self.http, &request, timeout).await.inspect_err(|error| {
             if let NoResponse::NotSent(why) = error {
                 self.note(Health::Down, Some(why.clone()));
             }
@@ -105,33 +110,42 @@ impl Instance {
         Ok(response)
     }
 
+    /// Returns the worse of two findings: that of the prober, and that of the search by DNS.
     pub(crate) fn health(&self) -> Health {
-        self.health.lock().0
+        let found = match self.target.status() {
+            Status::Serving => Health::Up,
+            Status::Starting | Status::Stopping => Health::Unready,
+            Status::Unreachable => Health::Down,
+        };
+        found.max(self.health.lock().0)
     }
 
     /// Remembers the health of the instance, and logs a change.
     pub(crate) fn note(&self, health: Health, detail: Option<String>) {
         let mut known = self.health.lock();
         if known.0 != health {
-            tracing::info!(url = %self.url, from = ?known.0, to = ?health, detail, "the health of an instance changed");
+            tracing::info!(url = %self.url(), from = ?known.0, to = ?health, detail, "the health of an instance changed");
         }
         *known = (health, detail);
     }
 
     /// The instance as the topology shows it.
     pub(crate) fn view(&self) -> InstanceView {
-        let (health, detail) = self.health.lock().clone();
-        InstanceView { url: self.url.clone(), health, detail }
+        let detail = self.health.lock().1.clone();
+        let instance = self.target.name().map(str::to_owned);
+        InstanceView { url: self.url().to_owned(), instance, health: self.health(), detail }
     }
 }
 
 /// A service with its instances, or the lock cluster with its nodes.
-#[derive(Clone)]
 pub(crate) struct Upstream {
     pub(crate) name: &'static str,
-    pub(crate) instances: Arc<[Instance]>,
     /// For the front door's own calls, which read typed answers.
     pub(crate) peer: Peer,
+    /// The instances of `peer` when they were last read, with their health and their load.
+    instances: Mutex<Vec<Arc<Instance>>>,
+    http: reqwest::Client,
+    authorization: Option<HeaderValue>,
     timeout: Duration,
 }
 
@@ -145,24 +159,40 @@ impl Upstream {
         timeout: Duration,
     ) -> anyhow::Result<Self> {
         let peer = Peer::new(http, name, urls, AUDIT_TIMEOUT)?;
-        for url in peer.base_urls() {
+        for url in peer.base_urls().iter().filter(|url| !instances::is_dns_url(url)) {
             ensure!(Url::parse(url)?.path() == "/", "{url} has a path; a base URL is http://host:port");
         }
-        let instance = |url: &String| Instance {
-            url: url.clone(),
-            http: http.clone(),
-            authorization: authorization.clone(),
+        Ok(Self { name, peer, instances: Mutex::default(), http: http.clone(), authorization, timeout })
+    }
+
+    /// Returns the instances that are known now. With a `dns+http://` URL, the next call can return other ones.
+    pub(crate) fn instances(&self) -> Vec<Arc<Instance>> {
+        let mut known = self.instances.lock();
+        let keep_or_add = |target: Arc<instances::Instance>| {
+            let kept = known.iter().find(|instance| Arc::ptr_eq(&instance.target, &target));
+            kept.cloned().unwrap_or_else(|| self.new_instance(target))
+        };
+        let current: Vec<_> = self.peer.instances().list().into_iter().map(keep_or_add).collect();
+        known.clone_from(&current);
+        current
+    }
+
+    fn new_instance(&self, target: Arc<instances::Instance>) -> Arc<Instance> {
+        Arc::new(Instance {
+            target,
+            http: self.http.clone(),
+            authorization: self.authorization.clone(),
             waiting: AtomicUsize::default(),
             health: Mutex::default(),
-        };
-        Ok(Self { name, instances: peer.base_urls().iter().map(instance).collect(), peer, timeout })
+        })
     }
 
     /// The service as the topology shows it.
     pub(crate) fn view(&self) -> ServiceView {
         ServiceView {
             name: self.name.to_owned(),
-            instances: self.instances.iter().map(Instance::view).collect(),
+            instances: self.instances().iter().map(|instance| instance.view()).collect(),
+            detail: self.peer.instances().why_none(),
         }
     }
 
@@ -176,14 +206,15 @@ impl Upstream {
     /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing was sent, and
     /// after a lost response only if the request is `repeatable`.
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
-        let mut why_not_sent = String::new();
+        self.peer.instances().wait_for_search().await;
+        let mut why_not_sent = self.peer.instances().why_none().unwrap_or_default();
         let mut why_no_response = None;
         for instance in self.best_first() {
             match instance.send(request, self.timeout).await {
                 Ok(response) => return Ok(response.map(Body::from)),
                 Err(NoResponse::NotSent(why)) => why_not_sent = why,
                 Err(NoResponse::Lost(why)) => {
-                    tracing::warn!(url = %instance.url, error = %why, repeatable, "lost the response of an instance");
+                    tracing::warn!(url = %instance.url(), error = %why, repeatable, "lost the response of an instance");
                     why_no_response = Some(why);
                     if !repeatable {
                         break;
@@ -211,8 +242,8 @@ impl Upstream {
     /// Sorts the instances: the healthiest first, then those with the fewest waiting requests, then at random.
     ///
     /// An instance that is down stays in the list, because a request to it finds out that it is back.
-    fn best_first(&self) -> Vec<&Instance> {
-        let mut instances: Vec<&Instance> = self.instances.iter().collect();
+    fn best_first(&self) -> Vec<Arc<Instance>> {
+        let mut instances = self.instances();
         instances.sort_by_cached_key(|instance| {
             (instance.health(), instance.waiting.load(Relaxed), rand::random::<u8>())
         });

@@ -32,7 +32,7 @@ pub struct Config {
     #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
     pub lock_wait: Duration,
 
-    /// URLs of the inventory instances, comma-separated
+    /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
     #[arg(
         long,
         env = "INVENTORY_URLS",
@@ -41,7 +41,7 @@ pub struct Config {
     )]
     pub inventory_urls: Vec<String>,
 
-    /// URLs of the billing instances, comma-separated
+    /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
     #[arg(
         long,
         env = "BILLING_URLS",

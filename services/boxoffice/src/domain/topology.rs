@@ -30,6 +30,9 @@ pub(crate) enum Health {
 pub(crate) struct InstanceView {
     /// The base URL.
     pub(crate) url: String,
+    /// The name of the instance, if it was found by DNS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<String>,
     pub(crate) health: Health,
     /// Why the instance is not up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,6 +44,9 @@ pub(crate) struct InstanceView {
 pub(crate) struct ServiceView {
     pub(crate) name: String,
     pub(crate) instances: Vec<InstanceView>,
+    /// Why no instance was found by DNS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) detail: Option<String>,
 }
 
 /// One lock node.
@@ -124,8 +130,11 @@ impl Topology {
         }
         let is_up = |service: &ServiceView| service.instances.iter().any(|i| i.health == Health::Up);
         let down = self.services.iter().filter(|service| !is_up(service));
-        let mut missing: Vec<_> =
-            down.map(|service| format!("no instance of {} is ready", service.name)).collect();
+        let describe = |service: &ServiceView| match &service.detail {
+            Some(why) => format!("no instance of {} was found ({why})", service.name),
+            None => format!("no instance of {} is ready", service.name),
+        };
+        let mut missing: Vec<_> = down.map(describe).collect();
         if self.cluster.leader.is_none() {
             let why = self.cluster.nodes.iter().find_map(|node| node.instance.detail.as_deref());
             let why = why.map_or_else(String::new, |why| format!(" ({why})"));
@@ -161,7 +170,11 @@ mod tests {
             "requests_waiting": 0, "commands_queued": 0,
         });
         let status = serde_json::from_value(status).expect("a status");
-        NodeView { instance: InstanceView { url, health: Health::Up, detail: None }, status, hosted_by: None }
+        NodeView {
+            instance: InstanceView { url, instance: None, health: Health::Up, detail: None },
+            status,
+            hosted_by: None,
+        }
     }
 
     #[test]
@@ -176,10 +189,11 @@ mod tests {
 
     #[test]
     fn a_service_with_one_instance_left_still_sells() {
-        let instance = |health| InstanceView { url: "u".into(), health, detail: None };
+        let instance = |health| InstanceView { url: "u".into(), instance: None, health, detail: None };
         let service = |healths: &[Health]| ServiceView {
             name: "inventory".into(),
             instances: healths.iter().copied().map(instance).collect(),
+            detail: None,
         };
         let mut topology = Topology {
             services: vec![service(&[Health::Down, Health::Up])],

@@ -39,7 +39,8 @@ pub(super) async fn order(
         Problem::not_found("the name of breakpoints begins with a service and a dot, as in inventory.ana")
     })?;
     let request = upstream::copy(request).await?;
-    let calls = service.instances.iter().map(|instance| instance.send(&request, TIMEOUT));
+    let instances = service.instances();
+    let calls = instances.iter().map(|instance| instance.send(&request, TIMEOUT));
     let mut steps = Vec::new();
     // An instance that is down gets no purchase.
     for response in join_all(calls).await.into_iter().flatten() {

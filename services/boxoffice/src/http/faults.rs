@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use crate::stage::{ForPage, Owner, Stage};
 use crate::state::AppState;
-use crate::upstream;
+use crate::upstream::{self, Upstream};
 
 /// How long one instance may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,11 +60,12 @@ pub(super) struct FaultsView {
     responses((status = 200, body = FaultsView, description = "The points of all instances"))
 )]
 pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
-    let upstreams = state.services.iter().chain([&state.nodes]);
-    let calls = upstreams.flat_map(|upstream| upstream.instances.iter()).map(async |instance| {
+    let instances: Vec<_> =
+        state.services.iter().chain([&state.nodes]).flat_map(Upstream::instances).collect();
+    let calls = instances.iter().map(async |instance| {
         let response = instance.send(&Outgoing::get("/v1/faults"), TIMEOUT).await.ok();
         (
-            &instance.url,
+            instance.url(),
             response.and_then(|response| serde_json::from_slice::<FaultsView>(response.body()).ok()),
         )
     });
@@ -72,7 +73,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     let mut points: BTreeMap<String, PointView> = BTreeMap::new();
     for (url, view) in join_all(calls).await {
         let Some(view) = view else {
-            all.unreachable.push(url.clone());
+            all.unreachable.push(url.to_owned());
             continue;
         };
         all.enabled |= view.enabled;
@@ -154,10 +155,9 @@ async fn send_to_all(
     };
     let request = upstream::copy(request).await?;
     let mut owners = stage.fault_owners().await;
-    let calls = upstream
-        .instances
-        .iter()
-        .map(async |instance| (&instance.url, instance.send(&request, TIMEOUT).await));
+    let instances = upstream.instances();
+    let calls =
+        instances.iter().map(async |instance| (instance.url(), instance.send(&request, TIMEOUT).await));
     let (mut done, mut unreachable) = (None, Vec::new());
     for (url, response) in join_all(calls).await {
         match response {
@@ -177,7 +177,7 @@ async fn send_to_all(
         _ => Err(Problem::busy("instances-unavailable", Duration::from_secs(1))
             .detail(format!(
                 "{} did not respond; repeat the request",
-                unreachable.iter().map(|url| url.as_str()).collect::<Vec<_>>().join(", ")
+                if instances.is_empty() { upstream.name.to_owned() } else { unreachable.join(", ") }
             ))
             .with("unreachable", unreachable)),
     }

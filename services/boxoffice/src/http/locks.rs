@@ -98,9 +98,9 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     let mut request = upstream::copy(request).await?;
     // The answer to `HEAD` would have no body to read.
     request.method = Method::GET;
-    let leader = state.leader().map(|leader| &leader.url);
-    let mut nodes: Vec<_> = state.nodes.instances.iter().collect();
-    nodes.sort_by_key(|node| Some(&node.url) != leader);
+    let leader = state.leader();
+    let mut nodes = state.nodes.instances();
+    nodes.sort_by_key(|node| leader.as_ref().is_none_or(|leader| leader.url() != node.url()));
     let mut causes = Vec::new();
     for node in nodes {
         causes.push(match node.send(&request, TIMEOUT).await {

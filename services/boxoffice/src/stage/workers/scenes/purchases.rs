@@ -140,7 +140,9 @@ impl Purchase {
             let mut request = Outgoing::new(Method::PUT, format!("/v1/breakpoints/{}", self.name));
             request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
             request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
-            for instance in service.instances.iter().filter(|instance| instance.health() != Health::Down) {
+            for instance in
+                service.instances().into_iter().filter(|instance| instance.health() != Health::Down)
+            {
                 let request = request.clone();
                 calls.push(
                     async move { instance.send(&request, TIMEOUT).await.map(|it| (it, Instant::now())) },

@@ -1,0 +1,110 @@
+//! [`Instances`]: the instances of another service, from a fixed list or found by DNS.
+//!
+//! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision 0032):
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `name.rs` | looks the name up, and asks an address which instance is there |
+//! | `search.rs` | adds new instances, checks the known ones, and forgets those that have gone |
+//! | `instance.rs` | sends a request to one instance |
+//!
+//! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
+
+mod instance;
+mod name;
+mod search;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, ensure};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+
+pub use self::instance::{Instance, Status};
+use self::name::Name;
+pub use self::name::is_dns_url;
+use self::search::{Known, Search};
+use crate::input;
+
+/// How long a request waits for the first search, right after the start of the process.
+const FIRST_SEARCH_WITHIN: Duration = Duration::from_secs(3);
+
+/// The instances of one service. Dropping it ends the search.
+#[derive(Debug)]
+pub struct Instances {
+    urls: Vec<String>,
+    known: watch::Receiver<Known>,
+    _search: Option<AbortOnDropHandle<()>>,
+}
+
+impl Instances {
+    /// Takes the URL of each instance, or one `dns+http://` URL for all of them.
+    pub(crate) fn new(service: &'static str, urls: &[String]) -> anyhow::Result<Self> {
+        ensure!(!urls.is_empty(), "no URL is configured for {service}");
+        if !urls.iter().any(|url| is_dns_url(url)) {
+            return Self::fixed(service, urls);
+        }
+        ensure!(
+            urls.len() == 1,
+            "a dns+http:// URL finds all instances of {service}, so it must be the only URL"
+        );
+        let search = Search::new(Name::parse(service, &urls[0])?);
+        let runtime = Handle::try_current().context("a dns+http:// URL needs a Tokio runtime")?;
+        let known = search.subscribe();
+        let task = AbortOnDropHandle::new(runtime.spawn(search.run()));
+        Ok(Self { urls: vec![urls[0].trim().trim_end_matches('/').to_owned()], known, _search: Some(task) })
+    }
+
+    fn fixed(service: &str, urls: &[String]) -> anyhow::Result<Self> {
+        let urls: Result<Vec<_>, _> = urls.iter().map(|url| input::http_url(url)).collect();
+        let urls = urls.map_err(|why| anyhow!("the URL for {service} is not valid: {why}"))?;
+        for url in &urls {
+            let shown = input::without_password(url);
+            ensure!(url.starts_with("http://"), "the URL of {service} must start with http://, not {shown}");
+        }
+        let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url))).collect();
+        let (_, known) = watch::channel(Known { instances, trouble: None });
+        Ok(Self { urls, known, _search: None })
+    }
+
+    pub(crate) fn configured_urls(&self) -> &[String] {
+        &self.urls
+    }
+
+    /// Returns the instances that are known now: in the order of the fixed list, or sorted by name.
+    pub fn list(&self) -> Vec<Arc<Instance>> {
+        self.known.borrow().instances.clone()
+    }
+
+    /// Returns the reason if no instance is known.
+    pub fn why_none(&self) -> Option<String> {
+        let known = self.known.borrow();
+        let why = known.trouble.as_deref().unwrap_or("no instance has been found yet");
+        known.instances.is_empty().then(|| why.to_owned())
+    }
+
+    /// Waits until the search has a result, so that a process can serve its very first request.
+    pub async fn wait_for_search(&self) {
+        if self.known.borrow().has_result() {
+            return;
+        }
+        let mut known = self.known.clone();
+        _ = tokio::time::timeout(FIRST_SEARCH_WITHIN, known.wait_for(Known::has_result)).await;
+    }
+
+    /// Returns the instances in the order in which call number `turn` tries them. Those with the best status take turns at being
+    /// the first. The others stay in the list, because one of them may be back.
+    pub(crate) fn in_turn(&self, turn: usize) -> Vec<Arc<Instance>> {
+        let mut ranked: Vec<_> =
+            self.list().into_iter().map(|instance| (instance.status(), instance)).collect();
+        ranked.sort_by_key(|(status, _)| *status);
+        if let Some(best) = ranked.chunk_by_mut(|a, b| a.0 == b.0).next() {
+            best.rotate_left(turn % best.len());
+        }
+        ranked.into_iter().map(|(_, instance)| instance).collect()
+    }
+}

@@ -1,0 +1,90 @@
+//! A front door that finds a service by DNS, while its instance starts, stops and is replaced. The service is the card gateway,
+//! because it needs no other part. `libs/kit/src/instances/tests.rs` has the cases with many instances.
+
+use std::path::Path;
+
+use last_ticket::Ports;
+use reqwest::Method;
+use serde_json::{Value, json};
+use testkit::{Program, end_of, eventually};
+use tokio::process::Command;
+
+use crate::support::door::{on, send};
+use crate::support::program::READY_WITHIN;
+use crate::support::{Door, free_ports};
+
+#[tokio::test]
+async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
+    let (ports, dir) = (free_ports(), tempfile::tempdir().unwrap());
+    let door = Door::at(&ports);
+    let _front_door = start(front_door(&ports, &on(ports.lock_clients[0]))).await;
+    let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
+    assert!(refused.body["detail"].as_str().unwrap().contains("does not answer"), "{}", refused.body);
+
+    let mut first = start(gateway("gateway-abc", &ports, dir.path())).await;
+    wait_for_gateways(&door, json!([["gateway-abc", "up"]])).await;
+    let ask = async |path| send(door.request_on(ports.gateway, Method::GET, path)).await;
+    assert_eq!(ask("/readyz").await.is(200).header("connection"), None);
+
+    Command::new("kill").arg(first.pid().unwrap().to_string()).status().await.unwrap();
+    wait_for_gateways(&door, json!([["gateway-abc", "unready"]])).await;
+    assert_eq!(ask("/instance").await.body["stopping"], true);
+    assert_eq!(ask("/readyz").await.is(503).header("connection"), Some("close"));
+    door.get("/openapi/gateway.json").await.is(200);
+    assert_eq!(first.terminate(READY_WITHIN).await.code(), Some(130), "a second signal ends the delay");
+
+    let _second = start(gateway("gateway-xyz", &ports, dir.path())).await;
+    wait_for_gateways(&door, json!([["gateway-xyz", "up"]])).await;
+    door.get("/openapi/gateway.json").await.is(200);
+
+    // No member of the lock cluster runs. The shop cannot sell, but the page can show why.
+    door.get("/readyz").await.is(503);
+    for path in ["/healthz", "/explore"] {
+        assert_eq!(door.request(Method::GET, path).send().await.unwrap().status(), 200, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn the_members_of_the_lock_cluster_must_be_listed() {
+    let ports = free_ports();
+    let mut command = front_door(&ports, &format!("dns+{}", on(ports.lock_clients[0])));
+    let output = end_of(command.stderr(std::process::Stdio::piped()).spawn().unwrap(), None).await;
+    assert!(String::from_utf8_lossy(&output.stderr).contains("not found by DNS"), "{output:?}");
+}
+
+async fn wait_for_gateways(door: &Door, expected: Value) {
+    eventually(READY_WITHIN, &expected.to_string(), async || {
+        let topology = door.get("/v1/topology").await.body;
+        let instances = topology["services"][3]["instances"].as_array().unwrap();
+        let shown: Value = instances.iter().map(|it| json!([it["instance"], it["health"]])).collect();
+        (shown == expected).then_some(())
+    })
+    .await;
+}
+
+fn front_door(ports: &Ports, lock_url: &str) -> Command {
+    let mut command = service("boxoffice", ports.front_door);
+    command.args(["--gateway-url", &format!("dns+http://localhost:{}", ports.gateway)]);
+    command.args(["--checkout-urls", &on(ports.checkout[0]), "--inventory-urls", &on(ports.inventory[0])]);
+    command.args(["--billing-urls", &on(ports.billing[0]), "--lock-urls", lock_url]);
+    command
+}
+
+fn gateway(name: &str, ports: &Ports, dir: &Path) -> Command {
+    let mut command = service("gateway", ports.gateway);
+    command.args(["--instance", name, "--stop-delay-ms", "60000"]);
+    command.args(["--database-url", &format!("sqlite://{}/gateway.db", dir.display())]);
+    command
+}
+
+fn service(name: &str, port: u16) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    command.args([name, "--listen", &format!("127.0.0.1:{port}")]).env("RUST_LOG", "warn").kill_on_drop(true);
+    command
+}
+
+async fn start(command: Command) -> Program {
+    let mut program = Program::spawn("service", command).unwrap();
+    program.ready(READY_WITHIN).await;
+    program
+}
