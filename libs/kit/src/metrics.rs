@@ -3,12 +3,16 @@
 //! All series have the labels `service` and `instance`, because several instances may run in one process. Requests are
 //! counted by route pattern, not by path: an id in a label would create one series per purchase.
 
+mod samples;
+
 use std::{
+    borrow::Cow,
     fmt,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus_client::{
     collector::Collector,
@@ -22,10 +26,18 @@ use prometheus_client::{
     registry::Registry,
 };
 
+pub use self::samples::Sample;
+use self::samples::Samples;
+
+type InstanceLabels = [(Cow<'static, str>, Cow<'static, str>); 2];
+type ReadSamples = dyn Fn() -> BoxFuture<'static, Vec<Sample>> + Send + Sync;
+
 /// The metrics of one service instance. Cheap to clone.
 #[derive(Clone)]
 pub struct Metrics {
+    labels: Arc<InstanceLabels>,
     registry: Arc<Mutex<Registry>>,
+    pub(crate) read_samples: Option<Arc<ReadSamples>>,
     requests: Family<RequestLabels, Counter>,
     duration: Family<RouteLabels, Histogram, fn() -> Histogram>,
     pub(crate) in_flight: Gauge,
@@ -49,8 +61,8 @@ impl Metrics {
     /// An empty registry with the HTTP series in it.
     pub fn new(service: &str, instance: &str) -> Self {
         let labels = [("service", service), ("instance", instance)];
-        let labels = labels.map(|(name, value)| (name.into(), value.to_owned().into()));
-        let mut registry = Registry::with_labels(labels.into_iter());
+        let labels: InstanceLabels = labels.map(|(name, value)| (name.into(), value.to_owned().into()));
+        let mut registry = Registry::with_labels(labels.iter().cloned());
         let requests = Family::default();
         let duration = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
         let (in_flight, refused) = (Gauge::default(), Counter::default());
@@ -65,7 +77,8 @@ impl Metrics {
         let started = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
         registry.register("process_start_time_seconds", "When this instance started, in Unix time", started);
         registry.register_collector(Box::new(DroppedLines));
-        Self { registry: Arc::new(Mutex::new(registry)), requests, duration, in_flight, refused }
+        let (labels, registry) = (Arc::new(labels), Arc::new(Mutex::new(registry)));
+        Self { labels, registry, read_samples: None, requests, duration, in_flight, refused }
     }
 
     /// Adds a service's own series: `metrics.register(|registry| registry.register("…", "…", counter.clone()))`.
@@ -73,7 +86,18 @@ impl Metrics {
         add(&mut self.registry.lock());
     }
 
-    /// The text that Prometheus scrapes.
+    /// Returns the text that Prometheus scrapes: the samples of this moment, and then the registry.
+    pub(crate) async fn scrape(&self) -> String {
+        let Some(read_samples) = &self.read_samples else { return self.encode() };
+        let samples = Samples(read_samples().await);
+        let mut of_scrape = Registry::with_labels(self.labels.iter().cloned());
+        of_scrape.register_collector(Box::new(samples));
+        let mut body = String::new();
+        text::encode_registry(&mut body, &of_scrape).expect("writing to a string cannot fail");
+        body + self.encode().as_str()
+    }
+
+    /// Returns the registry in the text format of Prometheus.
     pub fn encode(&self) -> String {
         let registry = self.registry.lock();
         let mut body = String::new();

@@ -14,6 +14,7 @@
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
 //! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
 //! | [`audit`] | the report of the audit |
+//! | [`counts`] | what the services count for the metrics |
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
@@ -23,6 +24,7 @@ pub mod bounded;
 pub mod cart;
 pub mod checkout;
 pub mod context;
+pub mod counts;
 pub mod gateway;
 pub mod header;
 pub mod id;

@@ -13,6 +13,7 @@
 //! | `/v1/faults` | fault injection on all instances |
 //! | `/v1/topology` | all instances and their health |
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
+//! | `/metrics` | also has the oversold seats and double charges of the whole shop (`counts/`) |
 //! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
 //! | `/v1/scene` | two purchases that the presenter runs step by step (`stage/domain/scene/`) |
 //! | `/v1/poll`, `/v1/audience` | the question for the phones, and their answers |
@@ -26,6 +27,7 @@
 //! | `/problems/{name}` | explains an error |
 
 mod config;
+mod counts;
 mod domain;
 mod http;
 mod page_files;
@@ -43,6 +45,7 @@ use anyhow::Context as _;
 use service_kit::{HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
+use crate::counts::Counts;
 use crate::page_files::PageFiles;
 use crate::stage::Stage;
 use crate::state::AppState;
@@ -73,7 +76,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let stage = Stage::new(state.clone(), shop);
     let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
     let known_input = http::KnownInput::of(&document);
+    let counts = Counts::new(state.clone());
     let router = HttpService::new("boxoffice", &config.instance)
+        .samples(move || counts.clone().samples())
         .ready_if("suite", state.clone(), |state| async move {
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }

@@ -4,6 +4,7 @@
 //! in use in its reference. Nothing here decides: `domain/ledger.rs` does.
 
 mod audit;
+mod counts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,3 +6,4 @@ mod contract;
 mod local;
 mod servers;
 mod unavailable;
+mod wait_times;

@@ -41,16 +41,18 @@ impl Collector for NodeCollector {
     }
 }
 
-fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 13] {
+fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 14] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let count = |value: usize| i64::try_from(value).unwrap_or(i64::MAX);
     // An empty log is shown as 0, which is also the index of the first entry.
     let index = |index: Option<u64>| number(index.unwrap_or(0));
+    let voters = status.members.iter().filter(|member| member.voter).count();
     let leads = i64::from(status.role == Role::Leader);
     [
         ("raft_term", "The Raft term this node is in", number(status.term)),
         ("raft_is_leader", "1 if this node leads", leads),
         ("raft_has_leader", "1 if this node knows a leader", i64::from(status.leader.is_some())),
+        ("raft_voters", "Members that can vote", count(voters)),
         ("raft_last_log_index", "Index of the last entry in the log", index(status.last_log_index)),
         ("raft_committed_index", "Index up to which entries are committed", index(status.committed_index)),
         ("raft_applied_index", "Index of the last entry applied", index(status.applied_index)),

@@ -1,8 +1,9 @@
-//! The routes of the card gateway: five that move money, and three that read the ledger.
+//! The routes of the card gateway: five that move money, and four that read the ledger.
 //!
 //! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns refusals into
 //! responses.
 
+mod counts;
 #[cfg(test)]
 mod documented;
 mod error;
@@ -65,6 +66,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(refund))
         .routes(routes!(lookup))
         .routes(routes!(audit_ids))
+        .routes(routes!(counts::repeated))
         .routes(routes!(lines))
 }
 

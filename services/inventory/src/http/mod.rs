@@ -1,5 +1,6 @@
 //! Inventory's routes: parses requests and answers them.
 
+mod counts;
 #[cfg(test)]
 mod documented;
 mod error;
@@ -40,6 +41,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(holds::cancel))
         .routes(routes!(events::records))
         .routes(routes!(events::audit_ids))
+        .routes(routes!(counts::seats))
         .routes(routes!(section::row))
         .routes(routes!(section::strategies))
 }

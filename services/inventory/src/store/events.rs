@@ -33,6 +33,9 @@ macro_rules! select_event {
 
 /// The event `$1`.
 pub(super) const EVENT: &str = select_event!("where e.event_id = $1");
+/// The events that have more tickets than seats. They are oversold, unless enough of the tickets were returned.
+pub(super) const EVENTS_OVER_CAPACITY: &str =
+    select_event!("where e.capacity < (select count(*) from ticket t where t.event_id = e.event_id)");
 
 impl Store {
     /// Inserts an event; `false` if its id is used.

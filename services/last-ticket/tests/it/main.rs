@@ -14,6 +14,7 @@
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`processes`] | services as separate programs, killed in turn |
+//! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
 //! | [`neighbours`] | one buyer does not harm the others, and leaves nothing behind |
 //! | [`resale`] | events that sell the seats of cancelled purchases again |
@@ -30,10 +31,11 @@
 //! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
 //! | [`labs`] | the labs of the workshop |
+//! | [`metrics`] | the oversold seats and double charges in `/metrics`, compared with the audit |
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
 //! | [`releases`] | the data, routes and flags of earlier releases |
 //! | [`outputs`] | the four programs with outputs that are closed, stalled or on a full disk |
-//! | [`starts`] | strategies without a server, damaged data folders, and several shops on one machine |
+//! | [`starts`] | strategies without a server, damaged data folders, several shops on one machine, and services as pods |
 //! | [`lifecycle`] | starts, restarts, stops, and starts that fail |
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
@@ -45,11 +47,13 @@ mod crash;
 mod database_urls;
 mod endings;
 mod exercise;
+mod found_by_dns;
 mod labs;
 mod last_ticket;
 mod lifecycle;
 mod live_log;
 mod lock_token;
+mod metrics;
 mod mixed;
 mod money;
 mod neighbours;

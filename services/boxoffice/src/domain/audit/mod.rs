@@ -41,8 +41,8 @@ use ticketing_types::EventId;
 use ticketing_types::audit::{AuditReport, PurchaseCounts, Verdict};
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 
-pub(crate) use records::Records;
 use records::View;
+pub(crate) use records::{Records, charges_in, charges_too_many};
 pub(crate) use shop::ShopAudit;
 pub(crate) use statements::{Statement, Statements};
 

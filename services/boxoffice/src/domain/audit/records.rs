@@ -144,10 +144,9 @@ impl<'a> View<'a> {
         Some(self.hold(purchase).map_or(0, |hold| hold.tickets))
     }
 
-    /// Returns how often the card was charged for a purchase. An authorization that is never captured counts, too: it blocks
-    /// the buyer's money.
+    /// Returns how often the card was charged for a purchase.
     pub(super) fn charges(&self, purchase: &PurchaseRecord) -> i64 {
-        self.ledger(purchase).map_or(0, |totals| totals.authorizations.max(totals.captures))
+        self.ledger(purchase).map_or(0, charges_in)
     }
 
     /// Whether an authorization blocks the buyer's money: it is neither captured nor voided.
@@ -192,8 +191,7 @@ impl<'a> View<'a> {
 
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
-        let charges = |group: &[&PurchaseRecord]| group.iter().map(|p| self.charges(p)).sum::<i64>();
-        self.by_key().map(|group| (charges(group) - 1).max(0)).sum()
+        self.by_key().map(|group| charges_too_many(group.iter().map(|p| self.charges(p)))).sum()
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {
@@ -235,6 +233,16 @@ impl<'a> View<'a> {
         let refused: i64 = self.refused().filter(|&quantity| quantity <= always_free).sum();
         refused.min(always_free).max(0)
     }
+}
+
+/// Counts the charges of one payment. An authorization that is never captured counts, too: it blocks the buyer's money.
+pub(crate) fn charges_in(totals: &LedgerTotals) -> i64 {
+    totals.authorizations.max(totals.captures)
+}
+
+/// Takes the charges of each purchase of one buyer and key, and counts those beyond the first.
+pub(crate) fn charges_too_many(charges: impl Iterator<Item = i64>) -> i64 {
+    (charges.sum::<i64>() - 1).max(0)
 }
 
 fn key_of(purchase: &PurchaseRecord) -> (&str, &str) {

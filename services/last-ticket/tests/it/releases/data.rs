@@ -63,6 +63,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
         assert_kept(&door.at_rest(&EventId::parse(event).unwrap(), WITHIN).await);
     }
     door.assert_shop_passes().await;
+    crate::metrics::assert_sums_fit_the_audits(&door).await;
     shop.stop().await.unwrap();
 }
 

@@ -1,0 +1,133 @@
+//! [`Cache`]: limits the work that scrapes of `/metrics` can cause.
+//!
+//! Every client may scrape, and a count reads whole tables. So only one count runs at a time, and a pause follows it. During the
+//! pause, all scrapes get its result. A count that has failed has no result, and is followed by a pause, too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use service_kit::metrics::Sample;
+use service_kit::peer::CallError;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// How long a scrape waits for a count. The Prometheus of Docker Compose waits 5 seconds for the whole answer.
+const SCRAPE_WAIT: Duration = Duration::from_secs(3);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause is this many times as long as the count, within the next two limits.
+const PAUSE_FACTOR: u32 = 20;
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The last result of one count. Clones share it.
+#[derive(Clone)]
+pub(super) struct Cache {
+    /// Locked while the count runs.
+    last: Arc<Mutex<Last>>,
+    shutdown: CancellationToken,
+}
+
+struct Last {
+    result: Option<Counted>,
+    pause_ends: Instant,
+}
+
+#[derive(Clone)]
+pub(super) struct Counted {
+    pub(super) samples: Vec<Sample>,
+    pub(super) began: Instant,
+}
+
+/// A count that has not begun.
+pub(super) trait Count: Future<Output = Result<Vec<Sample>, CallError>> + Send + 'static {}
+impl<F: Future<Output = Result<Vec<Sample>, CallError>> + Send + 'static> Count for F {}
+
+impl Cache {
+    pub(super) fn new(shutdown: CancellationToken) -> Self {
+        Self { last: Arc::new(Mutex::new(Last { result: None, pause_ends: Instant::now() })), shutdown }
+    }
+
+    /// Runs `count` if the pause is over, and returns the newest result. Returns `None` if the count has failed or is late.
+    pub(super) async fn get(&self, count: impl Count) -> Option<Counted> {
+        timeout(SCRAPE_WAIT, self.wait_for(count)).await.ok()?
+    }
+
+    async fn wait_for(&self, count: impl Count) -> Option<Counted> {
+        let mut last = self.last.clone().lock_owned().await;
+        if Instant::now() < last.pause_ends {
+            return last.result.clone();
+        }
+        // The count has its own task. Otherwise a client that disconnects would end it, and no pause would follow.
+        let shutdown = self.shutdown.clone();
+        let task = tokio::spawn(async move {
+            *last = shutdown.run_until_cancelled(run(count)).await?;
+            last.result.clone()
+        });
+        task.await.ok()?
+    }
+}
+
+async fn run(count: impl Count) -> Last {
+    let began = Instant::now();
+    let mut result = None;
+    match timeout(COUNT_TIMEOUT, count).await {
+        Ok(Ok(samples)) => result = Some(Counted { samples, began }),
+        Ok(Err(error)) => tracing::info!(%error, "some metrics are absent, because a count has failed"),
+        Err(_) => {
+            tracing::info!("some metrics are absent, because a count took longer than {COUNT_TIMEOUT:?}")
+        }
+    }
+    let pause = (PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX);
+    Last { result, pause_ends: Instant::now() + pause }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::{join_all, pending};
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Scrapes with a count that would find this value after this time.
+    async fn scrape(cache: &Cache, value: i64, takes: Duration) -> Option<i64> {
+        let count = async move {
+            sleep(takes).await;
+            Ok(vec![Sample { name: "test", help: "", labels: Vec::new(), value }])
+        };
+        Some(cache.get(count).await?.samples[0].value)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_scrapes_share_one_count_until_its_pause_ends() {
+        let cache = Cache::new(CancellationToken::new());
+        assert_eq!(join_all((1..=20).map(|value| scrape(&cache, value, SECOND))).await, [Some(1); 20]);
+        sleep(19 * SECOND).await;
+        assert_eq!(scrape(&cache, 2, SECOND).await, Some(1));
+        sleep(2 * SECOND).await;
+        assert_eq!(scrape(&cache, 3, SECOND).await, Some(3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_count_is_absent_and_continues_without_its_scrape() {
+        let cache = Cache::new(CancellationToken::new());
+        assert_eq!(scrape(&cache, 1, Duration::ZERO).await, Some(1));
+        sleep(PAUSE_MIN).await;
+        assert_eq!(scrape(&cache, 2, SCRAPE_WAIT + SECOND).await, None);
+        assert_eq!(scrape(&cache, 3, Duration::ZERO).await, Some(2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_count_that_never_ends_removes_the_old_result_and_is_followed_by_a_pause() {
+        let cache = Cache::new(CancellationToken::new());
+        assert_eq!(scrape(&cache, 1, Duration::ZERO).await, Some(1));
+        sleep(PAUSE_MIN).await;
+        assert!(cache.get(pending()).await.is_none());
+        sleep(COUNT_TIMEOUT).await;
+        assert_eq!(scrape(&cache, 2, Duration::ZERO).await, None);
+        sleep(PAUSE_MAX).await;
+        assert_eq!(scrape(&cache, 3, Duration::ZERO).await, Some(3));
+    }
+}

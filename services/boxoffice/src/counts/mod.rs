@@ -1,0 +1,86 @@
+//! The metrics of the whole shop: sold and oversold seats, double charges, and pending purchases.
+//!
+//! An instance that oversells does not notice it, so it cannot count it. The front door therefore asks the services to count in
+//! their databases when its `/metrics` is read (decision 0033). `cache.rs` limits how often this happens, and `domain/counts.rs`
+//! turns the answers into metrics.
+
+mod cache;
+
+use std::collections::BTreeSet;
+
+use service_kit::metrics::Sample;
+use service_kit::peer::CallError;
+use ticketing_types::PaymentId;
+use ticketing_types::billing::PaymentIds;
+use ticketing_types::counts::ChargeTerms;
+use ticketing_types::gateway::{Ledger, LedgerLookup};
+
+use self::cache::Cache;
+use crate::domain::counts;
+use crate::state::AppState;
+
+/// Ids in one lookup. This many fit into a request, also if each has the greatest length.
+const IDS_AT_ONCE: usize = 500;
+
+/// Three counts that do not depend on each other, so that a service that is down hides only its own numbers. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Counts {
+    state: AppState,
+    seats: Cache,
+    charges: Cache,
+    pending: Cache,
+}
+
+impl Counts {
+    pub(crate) fn new(state: AppState) -> Self {
+        let cache = || Cache::new(state.shutdown.clone());
+        Self { seats: cache(), charges: cache(), pending: cache(), state }
+    }
+
+    /// Returns the numbers that can be read, and their ages.
+    pub(crate) async fn samples(self) -> Vec<Sample> {
+        let (seats, charges, pending) = tokio::join!(
+            self.seats.get(count_seats(self.state.clone())),
+            self.charges.get(count_double_charges(self.state.clone())),
+            self.pending.get(count_pending(self.state.clone())),
+        );
+        let (mut samples, mut ages) = (Vec::new(), Vec::new());
+        for (name, count) in [("seats", seats), ("charges", charges), ("pending", pending)] {
+            if let Some(count) = count {
+                samples.extend(count.samples);
+                ages.push(counts::age(name, count.began.elapsed()));
+            }
+        }
+        [samples, ages].concat()
+    }
+}
+
+async fn count_seats(state: AppState) -> Result<Vec<Sample>, CallError> {
+    let seats = state.inventory().peer.get("/v1/counts/seats").send().await?.body;
+    Ok([counts::tickets_sold(&seats), counts::seats_oversold(&seats)].concat())
+}
+
+async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
+    let pending = state.checkout().peer.get("/v1/counts/pending").send().await?.body;
+    Ok(counts::pending(pending))
+}
+
+async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError> {
+    let [checkout, _, _, gateway] = state.services.each_ref().map(|service| &service.peer);
+
+    // 1. A buyer pays twice only if checkout has repeated a purchase, or the card gateway has repeated a charge.
+    let mut repeated = BTreeSet::new();
+    for service in [gateway, checkout] {
+        repeated.extend(service.get("/v1/counts/repeated").send::<Vec<PaymentId>>().await?.body);
+    }
+
+    // 2. Read only these purchases, and their charges. A correct shop has none.
+    let (mut purchases, mut charges) = (Vec::new(), Vec::new());
+    for ids in Vec::from_iter(repeated).chunks(IDS_AT_ONCE) {
+        let terms = checkout.post("/v1/counts/terms").json(&PaymentIds { payment_ids: ids.to_vec() });
+        purchases.extend(terms.send::<Vec<ChargeTerms>>().await?.body);
+        let ledger = gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references: ids.to_vec() });
+        charges.extend(ledger.send::<Ledger>().await?.body.totals);
+    }
+    Ok(counts::cards_charged_twice(&purchases, &charges))
+}

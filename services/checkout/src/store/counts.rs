@@ -1,0 +1,52 @@
+//! Finds the pending purchases, and those that a double click has made, for the metrics.
+
+use chrono::{DateTime, Utc};
+use service_db::with_reader;
+use sqlx::QueryBuilder;
+use ticketing_types::PaymentId;
+use ticketing_types::counts::{ChargeTerms, PendingCounts};
+
+use super::Store;
+
+/// The first condition is that of the index `purchase_unfinished`, so finished purchases are not read.
+const PENDING: &str = "
+    select count(*), min(coalesce(changed_at, created_at)) from purchase
+    where (status = 'pending' or cancel_requested) and status = 'pending'";
+
+/// One row for each key with several purchases. The groups need only the index `purchase_by_key`.
+const REPEATED: &str = "
+    select (select string_agg(p.purchase_id, ' ') from purchase p
+            where p.buyer = k.buyer and p.idempotency_key = k.idempotency_key)
+    from purchase k group by k.buyer, k.idempotency_key having count(*) > 1";
+
+const TERMS: &str =
+    "select purchase_id as payment_id, buyer, idempotency_key, charge_strategy, payment_key from purchase";
+
+impl Store {
+    pub(crate) async fn count_pending(&self) -> sqlx::Result<PendingCounts> {
+        let (purchases, oldest_progress): (i64, Option<DateTime<Utc>>) =
+            with_reader!(self.db, c => sqlx::query_as(PENDING).fetch_one(c).await)?;
+        let stalled_seconds = oldest_progress.map_or(0, |at| (Utc::now() - at).num_seconds().max(0));
+        Ok(PendingCounts { purchases, stalled_seconds })
+    }
+
+    /// Returns the ids of the purchases that have the same buyer and key as another one.
+    pub(crate) async fn repeated_purchases(&self) -> sqlx::Result<Vec<String>> {
+        let ids_by_key: Vec<String> =
+            with_reader!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)?;
+        Ok(ids_by_key.iter().flat_map(|ids| ids.split(' ')).map(str::to_owned).collect())
+    }
+
+    /// Returns the terms of these payments, without those that have no purchase.
+    pub(crate) async fn charge_terms(&self, ids: &[PaymentId]) -> sqlx::Result<Vec<ChargeTerms>> {
+        with_reader!(self.db, c => {
+            // Never an empty list, which is not SQL.
+            let mut sql = QueryBuilder::new(TERMS);
+            sql.push(" where purchase_id in (''");
+            for id in ids {
+                sql.push(", ").push_bind(id.as_str());
+            }
+            sql.push(")").build_query_as().fetch_all(c).await
+        })
+    }
+}
