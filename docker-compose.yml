@@ -4,7 +4,7 @@
 #
 #   docker compose up                            starts everything, and prints the presenter's link to the page
 #   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
-#   LAST_TICKET_IMAGE=NAME docker compose up     uses a ready image, and compiles nothing
+#   LAST_TICKET_IMAGE=NAME docker compose up     uses an image that you have made, and compiles nothing
 #   docker compose run --rm loadtest compare     writes its report to ./loadtest-report; --quick is enough for a first look
 #   docker compose kill billing-1                stops an instance and its member; the others continue
 #   docker compose --profile "*" down -v         deletes everything, data included
@@ -304,6 +304,7 @@ services:
     attach: false
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./docker/prometheus-rules.yml:/etc/prometheus/prometheus-rules.yml:ro
     ports:
       - "127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"
     healthcheck:

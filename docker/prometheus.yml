@@ -1,6 +1,8 @@
 # Reads the metrics of all parts that docker-compose.yml starts.
 global:
   scrape_interval: 5s
+  evaluation_interval: 5s
+rule_files: [prometheus-rules.yml]
 scrape_configs:
   - job_name: last-ticket
     honor_labels: true # each part names itself in the label `instance`, which Prometheus would rename
