@@ -15,7 +15,6 @@ pub(crate) struct Exercise {
     pub(crate) faults: Faults,
     pub(crate) title: Text,
     pub(crate) task: Text,
-    pub(crate) hint: Text,
     pub(crate) starter: Code,
     pub(crate) solution: Code,
 }
@@ -48,14 +47,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              escritura que la tienda acepta vende un boleto. Cambia el programa para que exactamente uno de \
              los dos reciba un boleto.",
         ],
-        hint: [
-            "Ben can read between Ana's read and her write. A sleep or a second read only moves this gap. \
-             Call `lock` before the read and `unlock` after the write. Both buyers must use the same name \
-             for the lock.",
-            "Ben puede leer entre la lectura y la escritura de Ana. Una espera o una segunda lectura solo \
-             mueve ese hueco. Llama a `lock` antes de leer y a `unlock` después de escribir. Los dos deben \
-             usar el mismo nombre de bloqueo.",
-        ],
         starter: code!("01-race"),
         solution: code!("01-race-solution"),
     },
@@ -70,12 +61,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              last seat. Change it so that exactly one of them gets a ticket.",
             "Este programa lee con un bloqueo y escribe con un bloqueo. Aun así, Ana y Ben pueden conseguir \
              los dos el último asiento. Cámbialo para que exactamente uno reciba un boleto.",
-        ],
-        hint: [
-            "What you have read can change as soon as you release the lock. Take the lock once, and keep it \
-             for the read, the decision and the write.",
-            "Lo que leíste puede cambiar en cuanto liberas el bloqueo. Tómalo una sola vez y consérvalo \
-             durante la lectura, la decisión y la escritura.",
         ],
         starter: code!("02-released-early"),
         solution: code!("02-released-early-solution"),
@@ -94,14 +79,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              bloqueo caduca y el otro comprador se lleva el último asiento. Luego el primero continúa, sin \
              saber de la pausa. Vende exactamente un boleto.",
         ],
-        hint: [
-            "No check before the write helps, because the pause can come after the check. The shop must \
-             refuse the late write. `lock` returns a fencing token, which grows with each grant. Send it \
-             with `write`.",
-            "Comprobar antes de escribir no sirve, porque la pausa puede llegar después. La tienda debe \
-             rechazar la escritura tardía. `lock` devuelve un fencing token, que crece con cada \
-             concesión. Envíalo con `write`.",
-        ],
         starter: code!("03-paused-holder"),
         solution: code!("03-paused-holder-solution"),
     },
@@ -118,14 +95,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              continuar en cualquier momento, incluso antes de que escriba el siguiente. Vende exactamente un \
              boleto.",
         ],
-        hint: [
-            "When Ana writes, the stock has not yet seen Ben's token. Then Ben writes a number that comes \
-             from an old read. Either send the version that you read with `write`, or send your token with \
-             `read` too, in the same way as with `write`.",
-            "Cuando Ana escribe, el inventario aún no ha visto el token de Ben. Luego Ben escribe un número \
-             que viene de una lectura antigua. Envía con `write` la versión que leíste, o envía tu token \
-             también con `read`, igual que con `write`.",
-        ],
         starter: code!("04-writes-first"),
         solution: code!("04-writes-first-solution"),
     },
@@ -140,13 +109,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              exactly once, and record the payment.",
             "Ana hace clic dos veces, así que dos copias de este programa pagan la misma compra. Cobra a su \
              tarjeta exactamente una vez y registra el pago.",
-        ],
-        hint: [
-            "This is the race of exercise 1: both copies look before one of them records. Both have the same \
-             purchase id. Use it as the name of a lock around all three calls.",
-            "Es la carrera del ejercicio 1: las dos copias consultan antes de que una registre el pago. \
-             Ambas tienen el mismo identificador de compra. Úsalo como nombre de un bloqueo que cubra las \
-             tres llamadas.",
         ],
         starter: code!("05-double-click"),
         solution: code!("05-double-click-solution"),
@@ -165,14 +127,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              petición o la respuesta, y no puedes saber cuál. Cobra a cada tarjeta exactamente una vez y \
              registra los dos pagos.",
         ],
-        hint: [
-            "You must retry, and a lock does not protect you from your own retry. `charge` takes a key, and \
-             charges once for each key. The key must be the same in each attempt, and different for each \
-             purchase.",
-            "Tienes que reintentar, y un bloqueo no te protege de tu propio reintento. `charge` acepta una \
-             clave y cobra una sola vez por clave. La clave debe ser igual en cada intento y distinta para \
-             cada compra.",
-        ],
         starter: code!("06-lost-reply"),
         solution: code!("06-lost-reply-solution"),
     },
@@ -187,12 +141,6 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
              get both tickets, the other none, and both programs must end.",
             "Ana quiere rock y jazz. Ben quiere jazz y rock. A cada evento le queda un asiento. Un comprador \
              debe recibir los dos boletos, el otro ninguno, y los dos programas deben terminar.",
-        ],
-        hint: [
-            "Each buyer holds one lock and waits for the other. This cannot happen if all buyers take their \
-             locks in the same order, for example that of the alphabet.",
-            "Cada comprador tiene un bloqueo y espera el otro. Eso no puede pasar si todos toman sus \
-             bloqueos en el mismo orden, por ejemplo el alfabético.",
         ],
         starter: code!("07-two-locks"),
         solution: code!("07-two-locks-solution"),

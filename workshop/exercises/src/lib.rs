@@ -11,17 +11,23 @@
 //! | module | what it has |
 //! |---|---|
 //! | `catalogue` | the exercises: rules, texts and programs |
+//! | `hints` | three hints for each exercise |
+//! | `lang` | English and Spanish |
 //! | `model` | the worlds, the shop and the search, without clock and I/O |
 //! | `program` | runs a copy of the learner's program and serves its calls |
 //! | `judge` | alternates between the search and the program until it has a verdict |
 //! | `plan` | the order of the labs and the exercises |
-//! | `cli` | the command line, and what it prints |
+//! | `cli` | the command line, what it prints, and the same for `last-ticket workshop` |
 
 mod catalogue;
 mod cli;
+mod hints;
 mod judge;
+mod lang;
 mod model;
 pub mod plan;
 mod program;
 
-pub use cli::{COULD_NOT_RUN, ExerciseArgs, Lang, run};
+pub use cli::{COULD_NOT_RUN, ExerciseArgs, Judgement, Language, Sources, Task, parse_timeout, run};
+pub use hints::HINTS;
+pub use lang::Lang;

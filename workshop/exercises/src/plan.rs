@@ -4,9 +4,9 @@
 //! `workshop/README.md` and `workshop/LEEME.md`.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
-use crate::Lang;
-use crate::cli::lang::tr;
+use crate::lang::{Lang, tr};
 use Part::{Exercise, Lab, Worksheet};
 
 /// A part of a plan.
@@ -22,7 +22,7 @@ pub enum Part {
 
 /// The plan for half a day, which has all parts.
 #[rustfmt::skip]
-const WHOLE: &[Part] = &[
+pub const WHOLE: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
     Lab(8), Exercise(2),
     Lab(4), Lab(5), Exercise(3), Exercise(4),
@@ -34,7 +34,7 @@ const WHOLE: &[Part] = &[
 
 /// The plan for 90 minutes.
 #[rustfmt::skip]
-const SHORT: &[Part] = &[
+pub const SHORT: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
     Lab(5), Exercise(3), Exercise(4),
     Lab(12), Lab(6), Exercise(6), Worksheet,
@@ -73,8 +73,30 @@ impl Part {
     }
 }
 
+/// Returns the line that leads from a list of labs or exercises to `last-ticket workshop`.
+pub fn invitation(program: &str, lang: Lang) -> String {
+    tr!(
+        lang,
+        "All labs and exercises, step by step: {program} workshop",
+        "Todo el taller, paso a paso: {program} workshop --lang es"
+    )
+}
+
+/// Returns the command `last-ticket exercise` with these arguments, as a learner types it.
+pub(crate) fn exercise_command(lang: Lang, arguments: impl std::fmt::Display) -> String {
+    let program = lang.keep_in(program());
+    tr!(lang, "{program} exercise {arguments}", "{program} exercise {arguments} --lang es")
+}
+
 /// Returns the word that starts this program in any folder: its name, or its path if the learner or cargo has used one.
+///
+/// The first call decides, so that a later change of the current folder does not change a relative path.
 pub fn program() -> String {
+    static PROGRAM: LazyLock<String> = LazyLock::new(find_program);
+    PROGRAM.clone()
+}
+
+fn find_program() -> String {
     const NAME: &str = "last-ticket";
     let started = std::env::args_os().next().unwrap_or_default();
     let path = Some(Path::new(&started)).filter(|path| started != NAME && path.ends_with(NAME));

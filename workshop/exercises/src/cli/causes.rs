@@ -1,8 +1,8 @@
 //! Names the cause of a failure where its table does not show it. For example, the table has keys only as numbers.
 
-use super::lang::{Lang, tr};
 use super::table::copy_name;
 use crate::judge::{Failure, FoundBy};
+use crate::lang::{Lang, tr};
 use crate::model::call::{Call, Name, Reply};
 use crate::model::order::{Loss, Step};
 use crate::model::shop::Wrong;

@@ -8,12 +8,12 @@ use futures::future::select_all;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::lang::{Lang, tr};
 use super::report::Report;
 use super::watch::Sources;
 use super::{could_not_run, note, say};
 use crate::catalogue::Exercise;
-use crate::judge::Judge;
+use crate::judge::{Error, Judge, Verdict};
+use crate::lang::{Lang, tr};
 use crate::program::Program;
 use crate::program::orphans::Orphans;
 
@@ -57,6 +57,21 @@ pub(super) async fn run(
 }
 
 async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
+    let report = Report { exercise, program, lang };
+    match verdict(exercise, program, lang).await {
+        Ok(verdict) => {
+            say(&report.verdict(&verdict));
+            for output in verdict.failure.iter().flat_map(|failure| report.outputs(failure)) {
+                note(&format!("\n{output}"));
+            }
+            verdict.failure.is_some().into()
+        }
+        Err(error) => could_not_run(lang, &report.error(&error)),
+    }
+}
+
+/// Runs the judge, and shows its progress meanwhile.
+pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) -> Result<Verdict, Error> {
     let _orphans = Orphans::adopt();
     let progress = kit_output::progress_bar(None)
         .with_style(ProgressStyle::with_template("{spinner} {msg} {pos}").expect("the template is valid"))
@@ -66,23 +81,9 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
             "Probando órdenes. Ejecuciones de tu programa:"
         ))
         .with_finish(ProgressFinish::AndClear);
-    let verdict = tokio::select! {
+    tokio::select! {
         verdict = Judge::new(exercise, program, &progress).verdict() => verdict,
         never = show(&progress) => match never {},
-    };
-    drop(progress);
-    let report = Report { exercise, program, lang };
-    match verdict {
-        Ok(verdict) => {
-            say(&report.verdict(&verdict));
-            if let Some(failure) = &verdict.failure {
-                for (who, output) in failure.outputs.iter().filter(|(_, output)| !output.is_empty()) {
-                    note(&format!("\n{}", report.output(failure.world, *who, output)));
-                }
-            }
-            verdict.failure.is_some().into()
-        }
-        Err(error) => could_not_run(lang, &report.error(&error)),
     }
 }
 

@@ -3,15 +3,16 @@
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 
-use super::lang::tr;
 use super::report::Report;
 use super::table::{Narrator, copy_name};
 use super::{causes, line_ends};
 use crate::judge::{Error, RUNS_MAX};
+use crate::lang::tr;
 use crate::model::call::{Call, Next};
 use crate::model::order::{CALLS_MAX, REPEATS_MAX};
 use crate::model::search::STATES_MAX;
 use crate::model::world::World;
+use crate::plan::exercise_command;
 use crate::program::Problem;
 use crate::program::http::{BODY_BYTES_MAX, BadCall, ROUTES};
 use crate::program::process::OUTPUT_BYTES_MAX;
@@ -144,7 +145,7 @@ impl Report<'_> {
                 "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses hilos ni tareas en segundo plano."
             ),
             Problem::BadCall { request, reason } => {
-                let (reason, calls) = (self.bad_call(reason), lang.command("calls"));
+                let (reason, calls) = (self.bad_call(reason), exercise_command(lang, "calls"));
                 tr!(
                     lang,
                     "sent `{request:.80}`: {reason}.\nSee: {calls}",

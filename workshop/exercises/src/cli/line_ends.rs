@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use super::lang::{Lang, tr};
+use crate::lang::{Lang, tr};
 use crate::program::Program;
 
 const READ_BYTES_MAX: u64 = 1 << 16;

@@ -3,11 +3,11 @@
 mod causes;
 mod check;
 mod errors;
-pub(crate) mod lang;
 mod line_ends;
 mod report;
 mod starters;
 mod table;
+mod task;
 mod watch;
 
 use std::ffi::OsString;
@@ -18,10 +18,13 @@ use clap::builder::FalseyValueParser;
 use kit_output::{errln, outln};
 
 use crate::catalogue::{EXERCISES, Exercise};
+use crate::hints::{self, HINTS};
+use crate::lang::{Lang, tr};
+use crate::plan::{self, exercise_command};
 use crate::program::Program;
-pub use lang::Lang;
-use lang::tr;
-use starters::Language;
+pub use starters::Language;
+pub use task::{Judgement, Task};
+pub use watch::Sources;
 
 /// The exit status if there is no verdict.
 pub const COULD_NOT_RUN: u8 = 3;
@@ -42,17 +45,21 @@ pub struct ExerciseArgs {
     #[arg(value_name = "COMMAND")]
     command: Vec<OsString>,
 
-    /// Language of the texts
-    #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t)]
+    /// Language of the texts; the default follows LC_ALL, LC_MESSAGES or LANG
+    #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
     /// Programming language of starters and solutions [default: that of the starters in this folder, or python]
     #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
     language: Option<Language>,
 
-    /// Print a hint
+    /// Print the first of three hints
     #[arg(long, env = "EXERCISE_HINT", value_parser = FalseyValueParser::new())]
     hint: bool,
+
+    /// Print this hint: 1 asks a question, 2 explains the cause, 3 says what to change
+    #[arg(long, env = "EXERCISE_HINT_STEP", value_name = "STEP", value_parser = clap::value_parser!(u8).range(1..=HINTS as i64))]
+    hint_step: Option<u8>,
 
     /// Print a solution
     #[arg(long, env = "EXERCISE_SOLUTION", value_parser = FalseyValueParser::new())]
@@ -63,7 +70,7 @@ pub struct ExerciseArgs {
     watch: bool,
 
     /// How long your program may take until its next call or its end; at most 1h
-    #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_parser = timeout, value_name = "TIME")]
+    #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_parser = parse_timeout, value_name = "TIME")]
     timeout: Duration,
 }
 
@@ -77,13 +84,13 @@ pub async fn run(args: ExerciseArgs) -> ExitCode {
 async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
     let lang = args.lang;
     let language = args.language.unwrap_or_else(Language::of_this_folder);
-    let needs_number = args.hint || args.solution || args.watch;
+    let needs_number = args.hint || args.hint_step.is_some() || args.solution || args.watch;
     match (args.what.as_deref(), args.command.as_slice()) {
         (None, _) if !needs_number => say(&list(lang)),
         (Some("init"), []) => starters::init(language, lang)?,
         (Some("calls"), []) => say(crate::catalogue::CALLS[lang as usize].trim_end()),
         (Some(what @ ("init" | "calls")), [extra, ..]) => {
-            let example = lang.command(if what == "init" { "init --language rust" } else { what });
+            let example = exercise_command(lang, if what == "init" { "init --language rust" } else { what });
             return Err(tr!(
                 lang,
                 "unexpected {extra:?}. Example: {example}",
@@ -97,8 +104,12 @@ async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
 
 async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> Result<u8, String> {
     let lang = args.lang;
-    if args.hint {
-        say(&textwrap::fill(exercise.hint[lang as usize], TEXT_WIDTH));
+    let hint_step = args.hint_step.map(usize::from).or(args.hint.then_some(1));
+    if let Some(step) = hint_step {
+        say(&hint(exercise, step, lang));
+        let flag = if step < HINTS { format!("--hint-step {}", step + 1) } else { "--solution".to_owned() };
+        let more = exercise_command(lang, format!("{} {flag}", exercise.number));
+        say(&tr!(lang, "More help: {more}", "Más ayuda: {more}"));
     }
     if args.solution {
         say(starters::translate(exercise.solution[language as usize], lang).trim_end());
@@ -115,11 +126,16 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
             "--watch necesita tu comando: {example}"
         ));
     }
-    if !args.hint && !args.solution {
+    if hint_step.is_none() && !args.solution {
         say(&starters::task(exercise, language, lang));
         starters::offer_init(exercise, language, lang);
     }
     Ok(0)
+}
+
+fn hint(exercise: &Exercise, step: usize, lang: Lang) -> String {
+    let text = textwrap::fill(hints::BY_EXERCISE[exercise.number - 1][step - 1][lang as usize], TEXT_WIDTH);
+    tr!(lang, "Hint {step} of {HINTS}:\n{text}", "Pista {step} de {HINTS}:\n{text}")
 }
 
 fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {
@@ -149,20 +165,27 @@ fn list(lang: Lang) -> String {
         ("1 --solution", "", ["shows a solution", "muestra una solución"]),
         ("calls", "", ["the HTTP calls, for any language", "las llamadas HTTP, para otros lenguajes"]),
     ];
-    let usage =
-        usage.map(|(flags, program, effect)| [lang.command(flags) + program, effect[lang as usize].into()]);
-    format!("{}\n\n{}", table::columns(titles), table::columns(usage))
+    let usage = usage.map(|(flags, program, effect)| {
+        [exercise_command(lang, flags) + program, effect[lang as usize].into()]
+    });
+    let workshop = plan::invitation(&lang.keep_in(plan::program()), lang);
+    format!("{}\n\n{}\n\n{workshop}", table::columns(titles), table::columns(usage))
 }
 
-fn timeout(text: &str) -> Result<Duration, &'static str> {
+/// Reads the value of `--timeout`. A number without a unit means seconds.
+pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     let time = humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
     let allowed = Duration::from_millis(1)..=Duration::from_hours(1);
     time.ok().filter(|time| allowed.contains(time)).ok_or("expected a time from 1ms to 1h, such as 30s")
 }
 
 fn could_not_run(lang: Lang, reason: &str) -> u8 {
-    note(&tr!(lang, "could not run: {reason}", "no se pudo ejecutar: {reason}"));
+    note(&no_verdict(lang, reason));
     COULD_NOT_RUN
+}
+
+fn no_verdict(lang: Lang, reason: &str) -> String {
+    tr!(lang, "could not run: {reason}", "no se pudo ejecutar: {reason}")
 }
 
 /// Prints a part of the result.

@@ -1,16 +1,16 @@
 //! Puts a verdict into words: what went wrong, and what was tried.
 
-use super::lang::{Lang, plural, tr};
 use super::table::{BUYERS, Narrator, copy_name};
 use super::{TEXT_WIDTH, causes, line_ends};
 use crate::catalogue::Exercise;
 use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, Tried, Verdict};
+use crate::lang::{Lang, plural, tr};
 use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
 use crate::model::search::{Loops, STATES_MAX};
 use crate::model::shop::Wrong;
 use crate::model::world::{Copies, World};
 use crate::model::{Faults, Goal, Who};
-use crate::plan::{self, Part};
+use crate::plan::{self, Part, exercise_command};
 use crate::program::Program;
 
 pub(super) struct Report<'a> {
@@ -20,20 +20,34 @@ pub(super) struct Report<'a> {
 }
 
 impl Report<'_> {
+    /// Returns the verdict, and the command that the learner needs next.
     pub(super) fn verdict(&self, verdict: &Verdict) -> String {
-        let (lang, number, bounds) = (self.lang, self.exercise.number, self.bounds(&verdict.tried));
-        if let Some(failure) = &verdict.failure {
-            let cause = line_ends::advice(self.program, lang)
-                .or_else(|| Some(textwrap::fill(&causes::cause(failure, lang)?, TEXT_WIDTH)));
-            let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
-            let (failure, judge) = (self.failure(failure), lang.command(number));
-            return tr!(
-                lang,
-                "not yet: {failure}{cause}\n\n{bounds}\nHint: {judge} --hint",
-                "todavía no: {failure}{cause}\n\n{bounds}\nPista: {judge} --hint"
-            );
-        }
-        let solved = if verdict.tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
+        let (lang, number) = (self.lang, self.exercise.number);
+        let Some(failure) = &verdict.failure else {
+            let next = Part::Exercise(number).what_follows(&lang.keep_in(plan::program()), lang);
+            return format!("{}\n{next}", self.solved(&verdict.tried));
+        };
+        let (failure, bounds) = (self.not_yet(failure), self.bounds(&verdict.tried));
+        let judge = exercise_command(lang, number);
+        tr!(
+            lang,
+            "{failure}\n\n{bounds}\nHint: {judge} --hint",
+            "{failure}\n\n{bounds}\nPista: {judge} --hint"
+        )
+    }
+
+    pub(super) fn not_yet(&self, failure: &Failure) -> String {
+        let lang = self.lang;
+        let cause = line_ends::advice(self.program, lang)
+            .or_else(|| Some(textwrap::fill(&causes::cause(failure, lang)?, TEXT_WIDTH)));
+        let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
+        let failure = self.failure(failure);
+        tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
+    }
+
+    pub(super) fn solved(&self, tried: &[Tried]) -> String {
+        let lang = self.lang;
+        let solved = if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
             tr!(
                 lang,
                 "solved: each order has the right outcome.",
@@ -46,8 +60,8 @@ impl Report<'_> {
                 "resuelto: no se encontró ningún error, pero no se probaron todos los órdenes."
             )
         };
-        let mut lines = vec![solved, bounds];
-        if verdict.tried.iter().any(|tried| tried.gives_up) {
+        let mut lines = vec![solved, self.bounds(tried)];
+        if tried.iter().any(|tried| tried.gives_up) {
             let note = tr!(
                 lang,
                 "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a real \
@@ -57,8 +71,13 @@ impl Report<'_> {
             );
             lines.push(textwrap::fill(&note, TEXT_WIDTH));
         }
-        lines.push(Part::Exercise(number).what_follows(&plan::program(), lang));
         lines.join("\n")
+    }
+
+    /// Returns the output of each copy that has printed something.
+    pub(super) fn outputs(&self, failure: &Failure) -> Vec<String> {
+        let printed = failure.outputs.iter().filter(|(_, output)| !output.is_empty());
+        printed.map(|(who, output)| self.output(failure.world, *who, output)).collect()
     }
 
     pub(super) fn output(&self, world: World, who: Who, output: &str) -> String {

@@ -6,17 +6,21 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 
-use super::lang::{Lang, tr};
 use super::{TEXT_WIDTH, say};
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
+use crate::lang::{Lang, tr};
+use crate::plan::exercise_command;
 
-/// The number of a language is its place in a [`Code`](crate::catalogue::Code).
+/// A programming language that has starters. Its number is the place of its code in the catalogue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Language {
+pub enum Language {
+    /// Python 3.8 or newer
     #[value(alias = "py", alias = "python3")]
     Python,
+    /// Rust, with cargo
     #[value(alias = "rs")]
     Rust,
+    /// Node.js 18 or newer
     #[value(name = "javascript", alias = "js", alias = "mjs", alias = "node", alias = "nodejs")]
     JavaScript,
 }
@@ -27,7 +31,29 @@ impl Language {
         [Self::Python, Self::Rust, Self::JavaScript].into_iter().find(has_helper).unwrap_or(Self::Python)
     }
 
-    fn file(self, name: &str) -> String {
+    /// Returns whether the current folder has a starter in this language.
+    pub fn has_starters(self) -> bool {
+        EXERCISES.iter().any(|exercise| Path::new(&self.file(exercise.file)).exists())
+    }
+
+    /// Returns the program that runs the starters.
+    pub fn runner(self) -> &'static str {
+        match self {
+            Self::Python => "python3",
+            Self::Rust => "cargo",
+            Self::JavaScript => "node",
+        }
+    }
+
+    /// Returns the arguments with which the runner starts this exercise.
+    pub(super) fn arguments(self, exercise: &Exercise) -> String {
+        match self {
+            Self::Rust => format!("run -q --bin {}", exercise.file),
+            Self::Python | Self::JavaScript => self.file(exercise.file),
+        }
+    }
+
+    pub(super) fn file(self, name: &str) -> String {
         match self {
             Self::Python => format!("{name}.py"),
             Self::Rust => format!("{name}.rs"),
@@ -37,27 +63,39 @@ impl Language {
     }
 
     pub(super) fn check_command(self, exercise: &Exercise, lang: Lang) -> String {
-        let (judge, file) = (lang.command(exercise.number), exercise.file);
-        match self {
-            Self::Python => format!("{judge} -- python3 {file}.py"),
-            Self::Rust => format!("{judge} -- cargo run -q --bin {file}"),
-            Self::JavaScript => format!("{judge} -- node {file}.mjs"),
-        }
+        format!(
+            "{} -- {} {}",
+            exercise_command(lang, exercise.number),
+            self.runner(),
+            self.arguments(exercise)
+        )
     }
 }
 
 pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
+    write(language, lang, say)?;
+    let first = language.check_command(&EXERCISES[0], lang);
+    say(&tr!(
+        lang,
+        "\nEach program begins with its task. See the first one fail:\n  {first}",
+        "\nCada programa empieza con su tarea. Mira cómo falla el primero:\n  {first}"
+    ));
+    Ok(())
+}
+
+/// Writes the files that are missing, and calls `report` with a line about each file.
+pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<(), String> {
     if language == Language::Rust
         && fs::read_to_string("Cargo.toml").is_ok_and(|it| !it.contains(EXERCISES[0].file))
     {
         return Err(tr!(
             lang,
-            "this folder has the Cargo.toml of another project. Run init in an empty folder.",
-            "esta carpeta tiene el Cargo.toml de otro proyecto. Ejecuta init en una carpeta vacía."
+            "this folder has the Cargo.toml of another project. Use an empty folder.",
+            "esta carpeta tiene el Cargo.toml de otro proyecto. Usa una carpeta vacía."
         ));
     }
     for (name, text) in files(language, lang) {
-        say(&match create(&name, &text) {
+        report(&match create(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 tr!(lang, "kept  {name} (it exists)", "sin cambios: {name} (ya existe)")
@@ -71,12 +109,6 @@ pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
             }
         });
     }
-    let first = language.check_command(&EXERCISES[0], lang);
-    say(&tr!(
-        lang,
-        "\nEach program begins with its task. See the first one fail:\n  {first}",
-        "\nCada programa empieza con su tarea. Mira cómo falla el primero:\n  {first}"
-    ));
     Ok(())
 }
 
@@ -96,7 +128,7 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> Strin
         )
     };
     let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), TEXT_WIDTH);
-    let (check, judge) = (language.check_command(exercise, lang), lang.command(number));
+    let (check, judge) = (language.check_command(exercise, lang), exercise_command(lang, number));
     tr!(
         lang,
         "Exercise {number}: {title}\n\n{task}\n\nCheck: {check}\nHint:  {judge} --hint",
@@ -111,7 +143,7 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
         return;
     }
     let name = language.to_possible_value().expect("no language is hidden");
-    let init = lang.command(format!("init --language {}", name.get_name()));
+    let init = exercise_command(lang, format!("init --language {}", name.get_name()));
     say(&tr!(
         lang,
         "\n{file} is not in this folder. Go to the folder of your exercises,\n\

@@ -4,7 +4,7 @@
 
 use comfy_table::{Table, presets};
 
-use super::lang::{Lang, plural, tr};
+use crate::lang::{Lang, plural, tr};
 use crate::model::call::{Call, Name, Reply};
 use crate::model::order::{Loss, Step};
 use crate::model::world::{Copies, World};

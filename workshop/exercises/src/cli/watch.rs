@@ -1,6 +1,6 @@
 //! Notices that the learner has saved a file.
 //!
-//! Compares the times of the files, which also works in folders that a container or a virtual machine shares. Only
+//! Compares the times and sizes of the files, which also works in folders that a container or a virtual machine shares. Only
 //! source files count, so that a log or a compiler's output does not start the judge again.
 
 use std::collections::BTreeMap;
@@ -12,15 +12,17 @@ use walkdir::{DirEntry, WalkDir};
 use crate::program::Program;
 
 const INTERVAL: Duration = Duration::from_millis(250);
+/// The time that an editor gets to complete a save. If it needs more, the judge runs twice.
+const SAVE_TIME: Duration = Duration::from_millis(100);
 const DEPTH_MAX: usize = 4;
 const FILES_MAX: usize = 5_000;
 const EXTENSIONS: &str =
     "c cc cjs clj cpp cs dart erl ex exs go h hs java js kt lua mjs ml php pl py rb rs scala sh swift ts zig";
 
 /// The files that the command names and the source files in this folder, at one moment.
-pub(super) struct Sources<'a> {
+pub struct Sources<'a> {
     program: &'a Program,
-    modified: BTreeMap<PathBuf, SystemTime>,
+    modified: BTreeMap<PathBuf, (SystemTime, u64)>,
 }
 
 impl<'a> Sources<'a> {
@@ -32,16 +34,24 @@ impl<'a> Sources<'a> {
             |path: &PathBuf| EXTENSIONS.split(' ').any(|known| path.extension() == Some(known.as_ref()));
         let sources = folder.flatten().take(FILES_MAX).map(DirEntry::into_path).filter(is_source);
         let modified = named.chain(sources).filter_map(|path| {
-            let time = path.metadata().ok().filter(|file| file.is_file())?.modified().ok()?;
-            Some((path, time))
+            let file = path.metadata().ok().filter(|file| file.is_file())?;
+            Some((path, (file.modified().ok()?, file.len())))
         });
         Self { program, modified: modified.collect() }
     }
 
-    pub(super) async fn changed(&self) {
-        while Self::of(self.program).modified == self.modified {
+    /// Returns whether a file was saved, created or removed since that moment.
+    pub fn have_changed(&self) -> bool {
+        Self::of(self.program).modified != self.modified
+    }
+
+    /// Waits for the next save.
+    pub async fn changed(&self) {
+        while !self.have_changed() {
             tokio::time::sleep(INTERVAL).await;
         }
+        // Many editors first empty the old file or move it away, and then write the new one.
+        tokio::time::sleep(SAVE_TIME).await;
     }
 }
 

@@ -16,17 +16,47 @@ fn each_flag_has_help_and_a_variable() {
 #[test]
 fn texts_and_starters_exist_in_both_languages() {
     for (lang, title, hint, comment, foreign) in [
-        ("en", "The paused holder", "Send it", "# Waits for the lock", "bloqueo"),
-        ("es", "El titular en pausa", "Envíalo", "# Espera el bloqueo", " the "),
+        ("en", "The paused holder", "a fencing token", "# Waits for the lock", "bloqueo"),
+        ("es", "El titular en pausa", "un fencing token", "# Espera el bloqueo", " the "),
     ] {
         let folder = Folder::new();
         let run = |arguments| folder.run(&format!("{arguments} --lang {lang}"));
         run("").shows(0, &format!("3  {title}"));
         run("03").shows(0, title).shows(0, "-- python3 03-paused-holder.py");
-        run("3 --hint").shows(0, hint);
+        run("3 --hint-step 3").shows(0, hint);
         run("init").shows(0, "07-two-locks.py");
         assert!(folder.read("03-paused-holder.py").contains(title));
         assert!(folder.read("shop.py").contains(comment) && !folder.read("shop.py").contains(foreign));
+    }
+}
+
+#[test]
+fn each_hint_leads_to_the_next_and_only_the_last_names_calls() {
+    let folder = Folder::new();
+    for (number, lang) in (1..=7).flat_map(|number| [(number, "en"), (number, "es")]) {
+        for flags in ["--hint", "--hint-step 2", "--hint-step 3", "--solution"].windows(2) {
+            let run = folder.run(&format!("{number} {} --lang {lang}", flags[0]));
+            run.shows(0, &format!("exercise {number} {}", flags[1]));
+            assert!(flags[1] == "--solution" || !run.out.contains('`'), "{run:?}");
+        }
+    }
+    folder.run("1 --hint-step 4").shows(2, "1..=3");
+}
+
+#[test]
+fn the_locale_chooses_the_language_unless_the_learner_does() {
+    let folder = Folder::new();
+    for (locale, arguments, text) in [
+        (["", "", "es_MX"], "1", "La carrera"),
+        (["", "es", "en_US.UTF-8"], "1", "La carrera"),
+        (["es_ES.UTF-8@euro", "C", "C"], "1", "La carrera"),
+        (["C", "es_MX", "es_MX"], "1", "The race"),
+        (["", "", "eu_ES"], "1", "The race"),
+        (["", "", "estonian"], "1", "The race"),
+        (["", "", "es_MX"], "1 --lang en", "Hint:  LAB_LANG=en last-ticket exercise 1"),
+    ] {
+        let variables = ["LC_ALL", "LC_MESSAGES", "LANG"].into_iter().zip(locale);
+        Run::of(folder.command(arguments).envs(variables)).shows(0, text);
     }
 }
 

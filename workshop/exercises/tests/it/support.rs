@@ -79,6 +79,7 @@ impl Folder {
     pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_exercises"));
         command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m").env_remove("LAB_LANG");
+        command.env_remove("LC_ALL").env("LC_MESSAGES", "C");
         // With this variable, Node loads its certificates at each start, which takes most of the time.
         command.env_remove("NODE_EXTRA_CA_CERTS");
         // With this one, Python compiles `shop.py` at each start.

@@ -1,0 +1,89 @@
+//! [`Task`]: an exercise as `last-ticket workshop` uses it. It returns texts and verdicts, and the caller prints them.
+
+use std::time::Duration;
+
+use super::report::Report;
+use super::starters::{self, Language};
+use super::watch::Sources;
+use super::{check, hint};
+use crate::catalogue::{EXERCISES, Exercise};
+use crate::lang::Lang;
+use crate::program::Program;
+
+/// An exercise, and the learner's program for it in the current folder.
+pub struct Task {
+    exercise: &'static Exercise,
+    language: Language,
+    lang: Lang,
+    program: Program,
+}
+
+/// What the judge has found, with the text for the learner.
+#[derive(Debug)]
+pub enum Judgement {
+    /// No order that was tried goes wrong.
+    Solved(String),
+    /// An order goes wrong.
+    NotYet(String),
+    /// The program could not be run to its end.
+    Unknown(String),
+}
+
+impl Task {
+    /// Opens the exercise with a number from the [plan](crate::plan). `timeout` limits the wait for each call.
+    pub fn new(number: usize, language: Language, lang: Lang, timeout: Duration) -> Self {
+        let exercise = &EXERCISES[number - 1];
+        let args = language.arguments(exercise).split(' ').map(Into::into).collect();
+        Self { exercise, language, lang, program: Program { name: language.runner().into(), args, timeout } }
+    }
+
+    /// Returns the title of the exercise with this number.
+    pub fn title(number: usize, lang: Lang) -> &'static str {
+        EXERCISES[number - 1].title[lang as usize]
+    }
+
+    /// Returns what the learner must achieve.
+    pub fn description(&self) -> &'static str {
+        self.exercise.task[self.lang as usize]
+    }
+
+    /// Returns the name of the file that the learner edits.
+    pub fn file(&self) -> String {
+        self.language.file(self.exercise.file)
+    }
+
+    /// Returns a hint. `step` is from 1 to [`HINTS`](crate::HINTS).
+    pub fn hint(&self, step: usize) -> String {
+        hint(self.exercise, step, self.lang)
+    }
+
+    /// Returns the code of a solution.
+    pub fn solution(&self) -> String {
+        starters::translate(self.exercise.solution[self.language as usize], self.lang)
+    }
+
+    /// Writes the starters that the current folder lacks. Changes no file that exists.
+    pub fn write_starters(&self) -> Result<(), String> {
+        starters::write(self.language, self.lang, |_| {})
+    }
+
+    /// Returns the present state of the learner's files, to notice the next save.
+    pub fn sources(&self) -> Sources<'_> {
+        Sources::of(&self.program)
+    }
+
+    /// Judges the program. When the future ends or is dropped, it ends all child processes that started meanwhile.
+    pub async fn judge(&self) -> Judgement {
+        let report = Report { exercise: self.exercise, program: &self.program, lang: self.lang };
+        match check::verdict(self.exercise, &self.program, self.lang).await {
+            Ok(verdict) => match &verdict.failure {
+                None => Judgement::Solved(report.solved(&verdict.tried)),
+                Some(failure) => {
+                    let parts = [vec![report.not_yet(failure)], report.outputs(failure)];
+                    Judgement::NotYet(parts.concat().join("\n\n"))
+                }
+            },
+            Err(error) => Judgement::Unknown(super::no_verdict(self.lang, &report.error(&error))),
+        }
+    }
+}
