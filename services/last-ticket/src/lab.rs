@@ -1,10 +1,11 @@
-//! `last-ticket lab N`: runs the crate `labs`, and starts a shop for it.
+//! `last-ticket lab N` and `last-ticket workshop`: runs the crate `labs`, and starts the shops of its labs.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use futures::future::BoxFuture;
 use labs::OwnShop;
+pub use labs::workshop::WorkshopArgs;
 pub use labs::{COULD_NOT_RUN, LabArgs};
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +14,11 @@ use crate::{Shop, ShopConfig};
 /// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
 pub async fn run(args: LabArgs) -> ExitCode {
     labs::run(args, start_shop).await
+}
+
+/// Leads a learner through the labs and the exercises. Returns the exit status: 0, or 3 if it could not run.
+pub async fn workshop(args: WorkshopArgs) -> ExitCode {
+    labs::workshop::run(args, start_shop).await
 }
 
 fn start_shop(data_dir: PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn OwnShop>>> {

@@ -1,9 +1,10 @@
 //! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate lock nodes, print tables.
 
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
 use kit_output::outln;
@@ -20,7 +21,7 @@ use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 use crate::page::Page;
 use crate::projector::{self, Findings, Part};
 use crate::words::{self, Word};
-use crate::{LabArgs, OwnShop, StartShop, terminal};
+use crate::{LabArgs, OwnShop, StartShop, keyboard, terminal};
 
 /// Seats and buyers of a round.
 const SEATS: u32 = 10;
@@ -44,16 +45,28 @@ pub(crate) struct Bench {
     pub(crate) shop: Shop,
     pub(crate) lock_token: Option<Secret>,
     is_interactive: bool,
+    is_in_workshop: bool,
     door: Peer,
     headers: HeaderMap,
     /// The front door whose page shows the lab.
     stage: Peer,
+    stage_url: String,
     pub(crate) findings: Findings,
     /// The shop that was started for this lab, and the folder of its data.
     pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
     has_isolated: AtomicBool,
     /// For all programs that the lab starts.
     pub(crate) tether: Tether,
+}
+
+/// The error of a lab that the learner has stopped.
+#[derive(Debug)]
+pub(crate) struct Stopped(pub(crate) Lang);
+
+impl fmt::Display for Stopped {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(words::STOPPED[self.0 as usize])
+    }
 }
 
 impl Bench {
@@ -75,9 +88,8 @@ impl Bench {
             }
         };
         let peer = |url: &String| Peer::new(&http_client(), "the shop", std::slice::from_ref(url), TIMEOUT);
-        let stage = target.as_ref().unwrap_or(&url);
-        outln!("{} {}", say(words::WATCH), link(stage, args.lang).await);
-        let (door, stage) = (peer(&url)?, peer(stage)?);
+        let stage_url = target.unwrap_or_else(|| url.clone());
+        let (door, stage) = (peer(&url)?, peer(&stage_url)?);
         let authorization = args.presenter.authorization()?;
         let headers = authorization.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
         let shop = Shop::new(&url)?.authorized(authorization);
@@ -87,9 +99,11 @@ impl Bench {
             shop,
             lock_token: args.lock_token.clone(),
             is_interactive: args.is_interactive(),
+            is_in_workshop: args.is_in_workshop,
             door,
             headers,
             stage,
+            stage_url,
             findings: Findings::default(),
             own,
             has_isolated,
@@ -116,6 +130,11 @@ impl Bench {
             }
             None => Ok(()),
         }
+    }
+
+    /// Returns the address of the page that shows the lab.
+    pub(crate) async fn link(&self) -> String {
+        link(&self.stage_url, self.lang).await
     }
 
     /// Shows a part of the lab on the page.
@@ -210,11 +229,23 @@ impl Bench {
         ready::wait(self.shop.base(), REST).await
     }
 
-    /// Waits for the Enter key, if a person runs the lab.
+    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the workshop.
     pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
         if self.is_interactive {
             outln!();
-            terminal::read_line(&self.say(prompt)).await?;
+            let line = keyboard::ask(&terminal::paragraph(&self.say(prompt))).await;
+            if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
+                bail!(Stopped(self.lang));
+            }
+        }
+        Ok(())
+    }
+
+    /// In the workshop, waits for the Enter key before more text pushes a result off the screen.
+    pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
+        if self.is_in_workshop {
+            keyboard::forget_enter().await;
+            self.pause(words::MORE).await?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! `last-ticket lab N`: the labs of the workshop.
+//! `last-ticket lab N` and `last-ticket workshop`: the labs, and the guide through the labs and the exercises.
 //!
 //! A lab asks a question, runs its experiment against a shop, prints what happened without and with the protection, and
 //! explains it. Title, question and explanation come from the pages in `en` and `es`. The result of the experiment
@@ -6,9 +6,11 @@
 //!
 //! | module | what it has |
 //! |---|---|
+//! | `workshop` | the guide |
+//! | `lab` | the course of one lab |
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
-//! | `terminal` | prints paragraphs and tables, and reads the guess |
+//! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
 //! | `bench` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
 //! | `stepper` | runs a purchase step by step |
@@ -18,8 +20,11 @@
 
 mod bench;
 mod cluster;
+mod keyboard;
+mod lab;
 mod locks;
 mod money;
+mod options;
 mod orders;
 mod own_shop;
 mod page;
@@ -29,20 +34,20 @@ mod race;
 mod stepper;
 mod terminal;
 mod words;
+pub mod workshop;
 
 use std::io::{IsTerminal as _, stdin};
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::Context as _;
 use clap::builder::FalseyValueParser;
-use exercises::{Lang, plan};
-use kit_output::{errln, outln};
+use exercises::{Lang, plan, tr};
+use kit_output::{errln, out, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
-use bench::Bench;
+use lab::Effect;
 pub use own_shop::{OwnShop, StartShop};
 use page::Page;
-use projector::Part;
 
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
@@ -57,8 +62,8 @@ pub struct LabArgs {
     #[arg(value_name = "N")]
     number: Option<String>,
 
-    /// Language of the lab
-    #[arg(long, env = "LAB_LANG", value_enum, default_value_t)]
+    /// Language of the lab; the default follows LC_ALL, LC_MESSAGES or LANG
+    #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true, default_value_t = Lang::of_locale())]
     lang: Lang,
 
     /// URL of the front door of a running shop [default: starts a shop on free ports, with its data in a temporary folder]
@@ -79,9 +84,9 @@ pub struct LabArgs {
     )]
     lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
 
-    /// Number of your guess [default: asks for it in a terminal]
-    #[arg(long, env = "LAB_GUESS", value_name = "NUMBER")]
-    guess: Option<usize>,
+    /// Your guess: a letter such as B, or its number [default: asks for it in a terminal]
+    #[arg(long, env = "LAB_GUESS", value_name = "LETTER")]
+    guess: Option<String>,
 
     /// Do not ask for a guess, and do not wait for the Enter key
     #[arg(long, env = "LAB_NO_PAUSE", value_parser = FalseyValueParser::new())]
@@ -94,9 +99,17 @@ pub struct LabArgs {
     /// Print the commands to do the same by hand
     #[arg(long, env = "LAB_COMMANDS", value_parser = FalseyValueParser::new())]
     commands: bool,
+
+    /// In the workshop, a learner works alone and reads one screen at a time.
+    #[arg(skip)]
+    is_in_workshop: bool,
 }
 
 impl LabArgs {
+    fn for_workshop(lang: Lang) -> Self {
+        Self { lang, is_in_workshop: true, ..service_kit::args::defaults() }
+    }
+
     fn is_interactive(&self) -> bool {
         !self.no_pause && stdin().is_terminal()
     }
@@ -105,24 +118,23 @@ impl LabArgs {
 /// Runs a lab, or lists all. Returns the exit status: 0 the effect was seen, 1 it was not, 3 the lab could not run.
 pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     let Some(number) = &args.number else {
+        let program = args.lang.keep_in(program());
         for number in 1..=page::LABS {
             outln!("{number:>3}  {}", Page::read(number, args.lang).title);
         }
         outln!();
         for (word, part) in [(words::START, plan::Part::Lab(1)), (words::AT_THE_END, plan::Part::Worksheet)] {
-            outln!("{} {}", word[args.lang as usize], part.command(&program(), args.lang));
+            outln!("{} {}", word[args.lang as usize], part.command(&program, args.lang));
         }
+        outln!("{}", plan::invitation(&program, args.lang));
         return ExitCode::SUCCESS;
     };
     if number.eq_ignore_ascii_case("worksheet") {
-        // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
-        let text = page::WORKSHEET[args.lang as usize].replace("../../../", "");
-        // The marks of its code blocks are for the checks of the documentation.
-        text.lines().filter(|line| !line.starts_with("```")).for_each(|line| outln!("{line}"));
+        out!("{}", page::worksheet(args.lang));
         return ExitCode::SUCCESS;
     }
     match run_lab(number, &args, start_shop).await {
-        Ok(seen) => ExitCode::from(u8::from(!seen)),
+        Ok(status) => status,
         Err(error) => {
             errln!("{} {error:#}", words::CANNOT_RUN[args.lang as usize]);
             ExitCode::from(COULD_NOT_RUN)
@@ -130,7 +142,7 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     }
 }
 
-async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<bool> {
+async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<ExitCode> {
     let lang = args.lang;
     let say = |word: words::Word| word[lang as usize];
     let known = number.parse().ok().filter(|number| (1..=page::LABS).contains(number));
@@ -139,72 +151,29 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
     let page = Page::read(number, lang);
     if args.why || args.commands {
         outln!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });
-        return Ok(true);
+        return Ok(ExitCode::SUCCESS);
     }
-    let guesses = page.guesses.len();
-    let is_offered = args.guess.is_none_or(|guess| (1..=guesses).contains(&guess));
-    ensure!(is_offered, "{} {guesses}", say(words::NO_SUCH_GUESS));
+    let guess = args.guess.as_deref().map(|guess| offered(guess, &page, lang)).transpose()?;
 
-    let title = format!("{} {number}: {}", say(words::LAB), page.title);
-    outln!("{title}\n\n{}\n", terminal::paragraph(&page.question));
-    page.guesses.iter().for_each(|guess| outln!("  {guess}"));
-    outln!();
-    let shutdown = shutdown::on_signal()?;
-    let bench = Bench::open(args, number == 10, start_shop).await?;
-    let lab = async {
-        bench.show(&title, &page, Part::Question).await?;
-        let guess = match args.guess {
-            None if args.is_interactive() => terminal::ask(say(words::YOUR_GUESS), guesses).await?,
-            guess => guess,
-        };
-        bench.show(&title, &page, Part::Experiment { shows_log: number == 4 }).await?;
-        let right = play(number, &bench, &page).await?;
-        bench.show(&title, &page, Part::Result(right)).await?;
-        let verdict = verdict(&page, guess, right, lang);
-        outln!("\n{verdict}\n\n{}\n", terminal::paragraph(&page.why));
-        let lab = plan::Part::Lab(number);
-        outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program(), lang));
-        outln!("{}", lab.what_follows(&program(), lang));
-        anyhow::Ok(right.is_some())
-    };
-    let seen = tokio::select! {
-        seen = lab => seen,
-        () = shutdown.cancelled() => Err(anyhow::anyhow!("{}", say(words::STOPPED))),
-    };
-    if let Err(error) = bench.close().await {
-        errln!("{error:#}");
-    }
-    seen
+    outln!("{}\n\n{}", lab::title(number, &page, lang), lab::question(&page));
+    let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
+    let (lab, program) = (plan::Part::Lab(number), lang.keep_in(program()));
+    outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program, lang));
+    outln!("{}", lab.what_follows(&program, lang));
+    Ok(match effect {
+        Effect::Seen => ExitCode::SUCCESS,
+        Effect::NotSeen => ExitCode::FAILURE,
+    })
 }
 
-/// Runs the experiment, and prints its result.
-async fn play(number: usize, bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
-    match number {
-        1 => race::no_lock(bench).await,
-        2 => race::mutex(bench).await,
-        3 => race::shared_lock(bench).await,
-        4 => cluster::leader_lost(bench).await,
-        5 => paused::lock_expired(bench, page).await,
-        6 => money::reply_lost(bench).await,
-        7 => cluster::no_lock_needed(bench).await,
-        8 => race::released_early(bench).await,
-        9 => locks::opposite_order(bench).await,
-        10 => money::crash(bench).await,
-        11 => locks::holder_killed(bench).await,
-        12 => money::double_click(bench).await,
-        _ => bail!("lab {number} has a page and no experiment"),
-    }
-}
-
-/// Says which answer is right, and whether the learner has chosen it.
-fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> String {
-    let Some(right) = right else { return words::NOT_SEEN[lang as usize].to_owned() };
-    let words = match guess {
-        None => words::RIGHT_ANSWER,
-        Some(guess) if guess == right => words::GUESSED_RIGHT,
-        Some(_) => words::GUESSED_WRONG,
-    };
-    format!("{} {}.", words[lang as usize], page.guesses[right - 1].replacen(". ", ": ", 1))
+/// Reads the value of `--guess`.
+fn offered(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
+    let (last, letter) = (page.guesses.len(), options::letter(page.guesses.len()));
+    options::chosen(guess, &page.guesses).context(tr!(
+        lang,
+        "--guess is a letter from A to {letter}, or a number from 1 to {last}",
+        "--guess es una letra de la A a la {letter}, o un número del 1 al {last}"
+    ))
 }
 
 /// Returns the beginning of a command that starts this program in the way in which it was started.

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use crate::RightGuess;
 use crate::bench::{Bench, fault};
-use crate::terminal::time;
+use crate::terminal::{paragraph, time};
 use crate::words::*;
 
 /// How long a cart of lab 9 waits for its second seat.
@@ -92,7 +92,7 @@ pub(crate) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));
     bench.table(&rows);
     if let Err(reason) = in_go {
-        outln!("\n{reason}");
+        outln!("\n{}", paragraph(&reason.to_string()));
     }
     Ok((short > Duration::from_secs(1) && long > short).then_some(2))
 }

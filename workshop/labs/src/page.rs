@@ -21,8 +21,7 @@ static PAGES: [[&str; 2]; LABS] = pages!(
     "lab-10.md" "lab-11.md" "lab-12.md"
 );
 
-pub(crate) const WORKSHEET: [&str; 2] =
-    [include_str!("../en/worksheet.md"), include_str!("../es/worksheet.md")];
+const WORKSHEET: [&str; 2] = [include_str!("../en/worksheet.md"), include_str!("../es/worksheet.md")];
 
 /// The number of labs.
 pub(crate) const LABS: usize = 12;
@@ -31,7 +30,7 @@ pub(crate) const LABS: usize = 12;
 pub(crate) struct Page {
     pub(crate) title: &'static str,
     pub(crate) question: String,
-    /// Each with its number: `1. exactly 10`.
+    /// Without their letters. The page has them as `- A. exactly 10`.
     pub(crate) guesses: Vec<&'static str>,
     pub(crate) why: String,
     pub(crate) commands: String,
@@ -55,11 +54,22 @@ impl Page {
             sql: sql.unwrap_or_default(),
             title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
             question: one_line(&question.join(" ")),
-            guesses: top.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit())).collect(),
+            guesses: top
+                .lines()
+                .filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1))
+                .collect(),
             why: one_line(why),
             commands: blocks.map(|(_, code)| code).collect::<String>().trim_end().replace(SOURCE, FUNCTIONS),
         }
     }
+}
+
+/// Returns the worksheet for a reader outside of the repository's pages.
+pub(crate) fn worksheet(lang: Lang) -> String {
+    // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
+    let text = WORKSHEET[lang as usize].replace("../../../", "");
+    // The marks of its code blocks are for the checks of the documentation.
+    text.split_inclusive('\n').filter(|line| !line.starts_with("```")).collect()
 }
 
 fn one_line(text: &str) -> String {

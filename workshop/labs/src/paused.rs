@@ -59,9 +59,11 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
     bench.table(&rows);
     let say = |word| bench.say(word);
     for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {
+        bench.let_read().await?;
         outln!("\n{} ({}):\n{}", say(STEPS), say(name), terminal::table(&timeline(steps, say)));
     }
     // The last sale has the check.
+    bench.let_read().await?;
     outln!("\n{}", statement(sql[SALES.len() - 1].as_deref(), page, say));
     Ok((results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)]).then_some(3))
 }

@@ -37,7 +37,10 @@ pub(crate) struct Findings {
 
 /// Returns the body that shows this part.
 pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, lang: Lang) -> Value {
-    let mut lab = json!({ "title": title, "question": page.question, "guesses": page.guesses });
+    // The page replaces these numbers with letters.
+    let guesses: Vec<_> =
+        (1..).zip(&page.guesses).map(|(number, guess)| format!("{number}. {guess}")).collect();
+    let mut lab = json!({ "title": title, "question": page.question, "guesses": guesses });
     match part {
         Part::Question => {}
         Part::Experiment { shows_log } => {
@@ -54,10 +57,10 @@ pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, la
     lab
 }
 
-/// Names the right answer without its number, because the page has letters. Each phone judges its own guess.
+/// Names the right answer. Each phone judges its own guess.
 fn verdict(page: &Page, right: RightGuess, lang: Lang) -> String {
-    match right.and_then(|number| page.guesses[number - 1].split_once(". ")) {
-        Some((_, answer)) => format!("{} {answer}.", RIGHT_ON_PAGE[lang as usize]),
+    match right.map(|number| page.guesses[number - 1]) {
+        Some(answer) => format!("{} {answer}.", RIGHT_ON_PAGE[lang as usize]),
         None => NOT_SEEN[lang as usize].to_owned(),
     }
 }

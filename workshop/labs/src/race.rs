@@ -13,14 +13,15 @@ use ticketing_types::{CallContext, Strategy};
 use crate::RightGuess;
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
 use crate::orders;
-use crate::terminal::time;
+use crate::terminal::{paragraph, time};
 use crate::words::*;
 
 /// Lab 1: without a lock, several buyers get the same seat.
 pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
 
-    outln!("\n{}", bench.say(ALL_ORDERS));
+    bench.let_read().await?;
+    outln!("\n{}", paragraph(&bench.say(ALL_ORDERS)));
     let orders = orders::all(bench.lang);
     let twice = orders.iter().filter(|(_, sold)| *sold == 2).count();
     let count = orders.len();
@@ -120,11 +121,11 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<O
     for &(name, strategy) in rounds {
         let mut round = bench.round(strategy).await?;
         for _ in 1..TRIES {
-            if round.oversold == 0 && !strategy.promises() {
+            if round.oversold == 0 && !strategy.never_oversells() {
                 round = bench.round(strategy).await?;
             }
         }
-        seen &= (round.oversold == 0) == strategy.promises();
+        seen &= (round.oversold == 0) == strategy.never_oversells();
         first.get_or_insert(round.sold);
         rows.push(vec![
             bench.say(name),

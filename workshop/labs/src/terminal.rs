@@ -1,17 +1,13 @@
-//! Formats what a lab prints, and reads what the learner types.
+//! Formats what a lab prints.
 
-use std::io::stdin;
-use std::thread;
 use std::time::Duration;
 
-use kit_output::out;
-use tokio::sync::oneshot;
-
 /// Columns of a printed paragraph.
-const WIDTH: usize = 80;
+pub(crate) const WIDTH: usize = 80;
 
 pub(crate) fn paragraph(text: &str) -> String {
-    textwrap::fill(text, WIDTH)
+    // The name of a file or a flag stays in one line.
+    textwrap::fill(text, textwrap::Options::new(WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation))
 }
 
 /// The first row has the heads.
@@ -26,24 +22,4 @@ pub(crate) fn time(time: Duration) -> String {
         ms @ 10..1000 => format!("{ms} ms"),
         _ => format!("{:.1} s", time.as_secs_f64()),
     }
-}
-
-/// Asks until the answer is the number of a guess, or empty.
-pub(crate) async fn ask(question: &str, guesses: usize) -> anyhow::Result<Option<usize>> {
-    loop {
-        let line = read_line(&format!("{question} (1-{guesses})")).await?;
-        let guess = line.trim_end_matches('.').parse().ok().filter(|guess| (1..=guesses).contains(guess));
-        if guess.is_some() || line.is_empty() {
-            return Ok(guess);
-        }
-    }
-}
-
-/// Returns the next line, which is empty at the end of the input.
-pub(crate) async fn read_line(prompt: &str) -> anyhow::Result<String> {
-    out!("{} ", paragraph(prompt));
-    // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
-    let (sender, line) = oneshot::channel();
-    thread::spawn(|| sender.send(stdin().lines().next()));
-    Ok(line.await?.transpose()?.unwrap_or_default().trim().to_owned())
 }

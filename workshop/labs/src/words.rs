@@ -16,12 +16,13 @@ words! {
     GUESSED_WRONG: "Your guess was wrong. The right answer is", "No acertaste. La respuesta correcta es la";
     RIGHT_ANSWER: "The right answer is", "La respuesta correcta es la";
     RIGHT_ON_PAGE: "The right answer is:", "La respuesta correcta es:";
-    NO_SUCH_GUESS: "--guess is a number from 1 to", "--guess es un número del 1 al";
     STARTING: "Starting a shop on free ports, with its data in a temporary folder …",
         "Iniciando una tienda en puertos libres, con sus datos en una carpeta temporal …";
     NOT_TARGET: "This lab ends a part of the shop, so it does not use the shop of --target.",
         "Este laboratorio detiene una parte de la tienda, así que no usa la tienda de --target.";
     WATCH: "Open this page to show the lab to others:", "Abre esta página para mostrar el laboratorio a otros:";
+    WATCH_LOG: "Open this page to see the log of each lock node:", "Abre esta página para ver el registro de cada nodo de bloqueo:";
+    MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
     BY_HAND: "By hand:", "A mano:";

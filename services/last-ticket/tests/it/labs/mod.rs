@@ -1,7 +1,9 @@
 //! The labs of the workshop, as a learner runs them: each must show its effect.
 
 mod by_hand;
+mod learner;
 mod stopped;
+mod workshop;
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output};
@@ -34,6 +36,7 @@ async fn guarded_shop() -> (AllInOne, String) {
 fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
     command.arg0("last-ticket").arg("lab").args(args).envs(TOKENS).env_remove("CARGO_PKG_NAME");
+    command.env_remove("LAB_LANG").env_remove("LC_ALL").env("LC_MESSAGES", "C");
     command
 }
 
@@ -83,7 +86,7 @@ async fn page_receives(shop: &AllInOne, text: &str) -> String {
 fn lab_1_sells_seats_twice_without_a_lock() {
     let said = shows_its_effect(&["1", "--guess", "1"]);
     let sold = said.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
-    let right = if sold.parse::<u32>().unwrap() > 20 { "3: more than 20" } else { "2: 11 to 20" };
+    let right = if sold.parse::<u32>().unwrap() > 20 { "C: more than 20" } else { "B: 11 to 20" };
     assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
     assert!(said.contains("4 of 6 orders sell the seat twice"));
     assert!(said.contains("last-ticket lab 2"), "the next lab is named");
@@ -91,8 +94,8 @@ fn lab_1_sells_seats_twice_without_a_lock() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
-    let said = shows_its_race(&["2", "--lang", "es", "--guess", "3"]).await;
-    assert!(said.contains("No acertaste. La respuesta correcta es la 2: 10 con una, más de 10 con dos."));
+    let said = shows_its_race(&["2", "--lang", "es", "--guess", "c"]).await;
+    assert!(said.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
     assert!(said.contains("last-ticket lab 3 --lang es"), "the next lab has the same language");
 }
 
@@ -107,7 +110,7 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader()
     let (shop, url) = guarded_shop().await;
     let lab = tokio::task::spawn_blocking(move || shows_its_effect(&["4", "--target", &url]));
     page_receives(&shop, r#""shows_log":true"#).await;
-    assert!(lab.await.unwrap().contains("The right answer is 2: a short wait, and then a ticket."));
+    assert!(lab.await.unwrap().contains("The right answer is B: a short wait, and then a ticket."));
     page_receives(&shop, r#""shows_log":false"#).await;
     shop.stop().await;
 }
@@ -122,7 +125,7 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
     assert!(said.contains("checked, Ben writes first sold out ticket the token"));
     assert!(said.contains("checked, Ana writes first ticket sold out the version"));
-    assert!(said.contains("The right answer is 3: both.") && said.ends_with("last-ticket exercise 3"));
+    assert!(said.contains("The right answer is C: both.") && said.ends_with("last-ticket exercise 3"));
 
     let mut tokens = Vec::new();
     for steps in said.split("The steps that the shop reported").skip(1) {
@@ -183,7 +186,7 @@ fn the_worksheet_leads_to_the_own_service_in_both_languages() {
 #[test]
 fn lab_6_charges_twice_without_a_stable_key() {
     assert!(
-        shows_its_effect(&["6", "--guess", "2"]).contains("Your guess was right. The answer is 2: 98 €.")
+        shows_its_effect(&["6", "--guess", "2"]).contains("Your guess was right. The answer is B: 98 €.")
     );
 }
 
@@ -192,7 +195,7 @@ fn lab_6_charges_twice_without_a_stable_key() {
 fn lab_7_sells_without_a_lock_cluster_and_completes_the_unanswered_purchase_later() {
     let said = shows_its_effect(&["7"]);
     assert!(said.contains("no answer 1 the nodes reconnect 2 Ben tries again ticket 2"));
-    assert!(said.contains("The right answer is 3: only the one with the condition."));
+    assert!(said.contains("The right answer is C: only the one with the condition."));
 }
 
 #[thorough::only]
@@ -208,14 +211,14 @@ async fn lab_9_ends_a_deadlock_by_its_time_limit_in_a_shop_with_tokens() {
     let refused = command(&["9", "--target", &url]).env_remove("LOCK_CLIENT_TOKEN").output().unwrap();
     assert_eq!(refused.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&refused.stderr).contains("LOCK_CLIENT_TOKEN"), "{refused:?}");
-    assert!(shows_its_effect(&["9", "--target", &url]).contains("The right answer is 3: neither"));
+    assert!(shows_its_effect(&["9", "--target", &url]).contains("The right answer is C: neither"));
     shop.stop().await;
 }
 
 #[thorough::only]
 #[test]
 fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
-    assert!(shows_its_effect(&["10"]).contains("The right answer is 3: another checkout instance."));
+    assert!(shows_its_effect(&["10"]).contains("The right answer is C: another checkout instance."));
 }
 
 #[thorough::only]
@@ -223,7 +226,7 @@ fn lab_10_finishes_the_purchase_of_a_dead_checkout() {
 async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens() {
     let (shop, url) = guarded_shop().await;
     let said = shows_its_effect(&["11", "--target", &url]);
-    assert!(said.contains("The right answer is 2: until the session"));
+    assert!(said.contains("The right answer is B: until the session"));
     assert!(said.contains("Next: last-ticket lab worksheet") && said.ends_with("docs/your-service.md."));
     shop.stop().await;
 }
@@ -232,17 +235,23 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
 fn lab_12_charges_a_double_click_twice_without_the_lock_and_leads_to_lab_6() {
     let said = shows_its_effect(&["12"]);
     assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1"));
-    assert!(said.contains("The right answer is 2: 98 €."));
+    assert!(said.contains("The right answer is B: 98 €."));
     assert!(said.ends_with("Next: last-ticket exercise 5 In the plan for 90 minutes: last-ticket lab 6"));
 }
 
 #[test]
 fn a_guess_that_the_lab_does_not_offer_is_refused_before_anything_starts() {
-    for guess in ["0", "4"] {
+    for guess in ["0", "4", "d"] {
         let run = lab(&["1", "--guess", guess]);
         assert_eq!((run.status.code(), run.stdout.len()), (Some(3), 0));
         assert!(String::from_utf8_lossy(&run.stderr).contains("a number from 1 to 3"));
     }
+}
+
+#[test]
+fn a_spanish_locale_gives_spanish_labs() {
+    let list = command(&[]).env_remove("LC_MESSAGES").env("LANG", "es_MX").output().unwrap();
+    assert!(String::from_utf8_lossy(&list.stdout).contains("Sin bloqueo"));
 }
 
 #[test]

@@ -1,0 +1,90 @@
+//! A learner at a real terminal, in which `last-ticket workshop` runs.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+pub(super) const SOON: Duration = Duration::from_secs(180);
+const CLEAR: &str = "\x1b[H\x1b[2J";
+/// Connects its pipes with a pseudo-terminal, in which it runs its arguments.
+const TERMINAL: &str = "import pty, sys; status = pty.spawn(sys.argv[1:]); sys.exit(status >> 8 or status)";
+
+/// Returns a folder that is empty but for `.bin/python3`. Skips the test if Python is missing.
+///
+/// That is all that the learner has on the `PATH`. It avoids the slow wrapper of a version manager.
+pub(super) fn folder() -> Option<TempDir> {
+    let python = ["/usr/bin/python3", "python3"].into_iter().find_map(|python| {
+        let run =
+            std::process::Command::new(python).args(["-c", "import sys; print(sys.executable)"]).output();
+        String::from_utf8(run.ok().filter(|run| run.status.success())?.stdout).ok()
+    });
+    let Some(python) = python else {
+        testkit::skip("python3; install it with your package manager");
+        return None;
+    };
+    let folder = TempDir::new().unwrap();
+    std::fs::create_dir(folder.path().join(".bin")).unwrap();
+    std::os::unix::fs::symlink(python.trim(), folder.path().join(".bin/python3")).unwrap();
+    Some(folder)
+}
+
+/// Dropping it closes the terminal.
+pub(super) struct Learner {
+    terminal: Child,
+    unread: Vec<u8>,
+}
+
+impl Learner {
+    pub(super) fn starts(folder: &Path, locale: &str, flags: &[&str]) -> Self {
+        let mut command = Command::new(folder.join(".bin/python3"));
+        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_last-ticket"), "workshop"]).args(flags);
+        command.current_dir(folder).env_clear().env("PATH", folder.join(".bin"));
+        command.envs([("LANG", locale), ("TERM", "xterm"), ("NO_COLOR", "1"), ("EXERCISE_TIMEOUT", "1h")]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        Self { terminal: command.spawn().unwrap(), unread: Vec::new() }
+    }
+
+    pub(super) async fn types(&mut self, keys: &str) {
+        self.terminal.stdin.as_mut().unwrap().write_all(keys.as_bytes()).await.unwrap();
+    }
+
+    /// Reads until the output has this text and ends with a prompt. Returns what is new on the screen.
+    pub(super) async fn sees(&mut self, text: &str) -> String {
+        loop {
+            let said = String::from_utf8_lossy(&self.unread).replace("\r\n", "\n");
+            let line = said.lines().last().unwrap_or_default();
+            let is_prompt = said.ends_with(" > ") || (line.contains("Enter") && said.ends_with(". "));
+            if is_prompt && said.contains(text) {
+                self.unread.clear();
+                return said.rsplit(CLEAR).next().unwrap().to_owned();
+            }
+            let read = timeout(SOON, self.terminal.stdout.as_mut().unwrap().read_buf(&mut self.unread)).await;
+            assert!(matches!(read, Ok(Ok(1..))), "expected {text:?}:\n{said}");
+        }
+    }
+
+    /// Types a line, and checks that the answer has this text and fits a terminal of 80 columns and 24 lines.
+    pub(super) async fn enters(&mut self, line: &str, text: &str) -> String {
+        self.types(&format!("{line}\n")).await;
+        let screen = self.sees("").await;
+        // The spinner erases its line, and writes it again.
+        let mut lines = screen.lines().map(|line| line.rsplit("\x1b[2K").next().unwrap());
+        assert!(screen.contains(text), "expected {text:?}:\n{screen}");
+        assert!(screen.trim().lines().count() <= 24 && lines.all(|it| it.chars().count() <= 80), "{screen}");
+        screen
+    }
+
+    /// Waits for the end of the workshop. Returns its last words.
+    pub(super) async fn ends_with(mut self, status: i32) -> String {
+        let _keyboard = self.terminal.stdin.take();
+        let output = timeout(SOON, self.terminal.wait_with_output()).await.unwrap().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert_eq!(output.status.code(), Some(status), "{said}");
+        said
+    }
+}

@@ -1,0 +1,223 @@
+//! `last-ticket workshop`, as a learner uses it.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use testkit::eventually;
+
+use super::learner::{Learner, SOON, folder};
+
+const PROGRESS: &str = "workshop-progress.txt";
+const CTRL_C: &str = "\x03";
+const END_OF_INPUT: &str = "\x04";
+const ENDLESS: &str =
+    "import os, time\nopen('pids', 'a').write(f'{os.getpid()} ')\nwhile True: time.sleep(1)";
+
+fn read(folder: &Path, file: &str) -> String {
+    fs::read_to_string(folder.join(file)).unwrap_or_default()
+}
+
+fn of_the_workshop(file: &str) -> String {
+    fs::read_to_string(format!("{}/../../workshop/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+/// Saves as many editors do: a new file takes the name of the old one.
+fn save(folder: &Path, file: &str, text: &str) {
+    fs::write(folder.join(".new"), text).unwrap();
+    fs::rename(folder.join(".new"), folder.join(file)).unwrap();
+}
+
+/// The judge starts a solution hundreds of times, so it gets the `shop.py` that loads quickly.
+fn solve(folder: &Path, exercise: &str) {
+    let quick_shop = of_the_workshop("exercises/tests/mutants/shop.py");
+    fs::write(folder.join(".bin/shop.py"), quick_shop).unwrap();
+    let solution = of_the_workshop(&format!("exercises/python/{exercise}-solution.py"));
+    save(folder, &format!("{exercise}.py"), &format!("import sys; sys.path.insert(0, '.bin')\n{solution}"));
+}
+
+/// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be no tick.
+async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
+    let mut screen = learner.enters(guess, "").await;
+    while !screen.ends_with("> ") {
+        screen = learner.enters("", "").await;
+    }
+    let is_seen = screen.contains("Your guess was") || screen.contains("certaste");
+    assert!(is_seen || screen.contains("its effect") || screen.contains("su efecto"), "{screen}");
+    assert_eq!(read(folder, PROGRESS).contains(&format!("done: lab {number}\n")), is_seen, "{screen}");
+    learner.enters(if is_seen { "" } else { "s" }, "").await
+}
+
+/// Goes from an empty folder to the third solved exercise, with a restart after each. Takes these labs, and skips the others.
+async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [&str; 4]) {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    let mut learner = Learner::starts(folder, locale, &[]);
+    learner.sees(question).await;
+    learner.enters("a", "→ ·  1").await;
+    for (labs, exercise, exit, step) in [
+        (&[1, 2, 3][..], "01-race", "q\n", 4),
+        (&[8], "02-released-early", CTRL_C, 6),
+        (&[4, 5], "03-paused-holder", END_OF_INPUT, 9),
+    ] {
+        let mut screen = learner.enters("", "").await;
+        for (number, guess) in labs.iter().zip(["C", "b", "2"]) {
+            assert!(screen.contains(&format!("{lab} {number} ·")), "{screen}");
+            screen = match taken.contains(number) {
+                true => take_lab(&mut learner, folder, *number, guess).await,
+                false => learner.enters("s", "").await,
+            };
+        }
+        assert!(screen.contains(not_yet) && screen.contains(exercise), "{screen}");
+        solve(folder, exercise);
+        learner.sees(solved).await;
+        learner.types(exit).await;
+        learner.ends_with(0).await;
+        learner = Learner::starts(folder, locale, &[]);
+        let path = learner.sees("").await;
+        assert!(
+            path.contains(&format!("✓ {step:>2}")) && path.contains(&format!("→ · {:>2}", step + 1)),
+            "{path}"
+        );
+    }
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn an_empty_folder_leads_to_the_third_solved_exercise_in_english() {
+    walk("en_US.UTF-8", &[1, 2, 4], ["which language", "lab", "not yet:", "solved:"]).await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn an_empty_folder_leads_to_the_third_solved_exercise_in_spanish() {
+    walk("es_MX", &[5], ["qué lenguaje", "laboratorio", "todavía no:", "resuelto:"]).await;
+}
+
+#[tokio::test]
+async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    let mut learner = Learner::starts(folder, "es_MX", &[]);
+    learner.sees("JavaScript (necesita node").await;
+    learner.enters("d", "A, B o C").await;
+    learner.enters("js", "0 de 19").await;
+    learner.enters("21", "no tiene ese paso").await;
+    learner.enters("Lab 12", "B. 98 €").await;
+    assert!(take_lab(&mut learner, folder, 12, "b").await.contains("Instala Node.js"));
+    learner.enters("s", "paso 13 de 20").await;
+    learner.enters("<", "paso 12 de 20").await;
+    learner.enters("l", "1 de 19").await;
+    learner.enters("20", "pendientes: 18").await;
+    assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
+    learner.enters("", "paso 1 de 20").await;
+
+    assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("already running"));
+}
+
+#[tokio::test]
+async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    let mut learner = starts_an_endless_program(folder).await;
+    solve(folder, "01-race");
+    learner.sees("solved:").await;
+    programs_end(folder).await;
+    assert!(read(folder, PROGRESS).ends_with("at: lab 8\ndone: exercise 1\n"));
+
+    save(folder, "01-race.py", "");
+    learner.sees("not yet:").await;
+    assert!(read(folder, PROGRESS).ends_with("at: exercise 1\n"));
+    for hint in ["Hint 1 of 3", "Hint 2 of 3", "Call `lock`"] {
+        learner.enters("h", hint).await;
+    }
+    learner.enters("!", "shop.lock(").await;
+    assert_eq!(read(folder, "01-race.py"), "");
+}
+
+#[tokio::test]
+async fn each_way_to_leave_ends_the_programs_of_the_learner() {
+    for keys in [Some("q\n"), Some(CTRL_C), Some(END_OF_INPUT), None] {
+        let Some(folder) = folder() else { return };
+        let mut learner = starts_an_endless_program(folder.path()).await;
+        if let Some(keys) = keys {
+            learner.types(keys).await;
+            assert!(learner.ends_with(0).await.contains("Your progress is saved"));
+        } else {
+            drop(learner);
+        }
+        programs_end(folder.path()).await;
+        assert!(!read(folder.path(), PROGRESS).contains("done"));
+    }
+}
+
+async fn starts_an_endless_program(folder: &Path) -> Learner {
+    save(folder, "01-race.py", ENDLESS);
+    let mut learner = Learner::starts(folder, "C", &["--language", "python"]);
+    learner.sees("start step 1").await;
+    learner.types("4\n").await;
+    eventually(SOON, "a program", async || read(folder, "pids").contains(' ').then_some(())).await;
+    learner
+}
+
+async fn programs_end(folder: &Path) {
+    for pid in read(folder, "pids").split_whitespace() {
+        let runs = || Command::new("kill").args(["-0", pid]).output().unwrap().status.success();
+        eventually(SOON, "the end of the program", async || (!runs()).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_progress_file_loses_no_code_and_no_readable_line() {
+    let Some(folder) = folder() else { return };
+    let (folder, damaged) = (folder.path(), b"langu\xff\0\ndone: lab 2\nat: exercise 1\ndone: exer");
+    fs::write(folder.join(PROGRESS), damaged).unwrap();
+    save(folder, "01-race.py", "# mine");
+    let mut learner = Learner::starts(folder, "C", &[]);
+    learner.sees("was damaged").await;
+    learner.types("\n").await;
+    learner.sees("which language").await;
+    learner.enters("1", "✓  2").await;
+    learner.enters("", "not yet:").await;
+    assert_eq!(read(folder, "01-race.py"), "# mine");
+    assert_eq!(fs::read(folder.join("workshop-progress.damaged.txt")).unwrap(), damaged);
+}
+
+#[tokio::test]
+async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_flags() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    save(folder, "my-workshop", "a file is in the way");
+    assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("cannot write its files"));
+
+    fs::rename(folder.join("my-workshop"), folder.join("shop.py")).unwrap();
+    let mut learner = Learner::starts(folder, "C", &["--lang=es", "--language=py", "--plan=short"]);
+    learner.sees("").await;
+    learner.enters("4", "Abre my-workshop/01-race.py").await;
+    assert!(without_a_terminal(folder).contains("0 de 10"));
+}
+
+#[test]
+fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let said = without_a_terminal(folder.path());
+    assert!(said.contains("0 of 19") && said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+}
+
+fn without_a_terminal(folder: &Path) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let run = command.arg("workshop").env_clear().current_dir(folder).output().unwrap();
+    assert!(run.status.success(), "{run:?}");
+    String::from_utf8(run.stdout).unwrap()
+}
+
+#[test]
+fn the_pages_of_the_workshop_have_the_install_line_of_the_manual() {
+    let install_lines = |page: &str| -> Vec<String> {
+        of_the_workshop(page).lines().filter(|line| line.contains("cargo install")).map(Into::into).collect()
+    };
+    for page in ["README.md", "LEEME.md"] {
+        assert_eq!(install_lines(page), install_lines("../docs/install.md"), "{page}");
+    }
+}

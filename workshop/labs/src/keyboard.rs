@@ -1,0 +1,61 @@
+//! Reads the lines that the learner types.
+//!
+//! The terminal stays in its normal mode, so no exit of the program can leave it in a bad state. A wait for a line can
+//! be cancelled: the next wait then gets that line.
+
+use std::io::{BufRead as _, Read as _, stdin};
+use std::pin::Pin;
+use std::sync::LazyLock;
+use std::thread;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream, Peekable};
+use kit_output::out;
+use tokio::sync::{Mutex, oneshot};
+
+const LINE_BYTES_MAX: u64 = 4096;
+/// A line that arrives within this time was typed earlier.
+const ALREADY_TYPED: Duration = Duration::from_millis(30);
+
+static LINES: LazyLock<Mutex<Peekable<BoxStream<'static, String>>>> = LazyLock::new(|| {
+    let lines = stream::unfold((), |()| async { Some((read().await?, ())) });
+    Mutex::new(lines.boxed().peekable())
+});
+
+/// Prints the prompt, and returns the answer as [`line`] does.
+pub(crate) async fn ask(prompt: &str) -> Option<String> {
+    out!("{prompt} ");
+    line().await
+}
+
+/// Returns the next line in lower case, without the spaces around it. Returns `None` after the end of the input.
+pub(crate) async fn line() -> Option<String> {
+    LINES.lock().await.next().await
+}
+
+/// Returns whether a line asks to leave the workshop.
+pub(crate) fn means_quit(line: &str) -> bool {
+    ["q", "quit", "exit", "salir"].contains(&line)
+}
+
+/// Discards each Enter that was pressed during a wait. It would close the result before the learner has read it.
+pub(crate) async fn forget_enter() {
+    let mut lines = LINES.lock().await;
+    loop {
+        let empty_line = Pin::new(&mut *lines).next_if(String::is_empty);
+        let Ok(Some(_)) = tokio::time::timeout(ALREADY_TYPED, empty_line).await else { return };
+    }
+}
+
+async fn read() -> Option<String> {
+    // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
+    let (sender, line) = oneshot::channel();
+    thread::spawn(|| {
+        let mut bytes = Vec::new();
+        if let Ok(1..) = stdin().lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes) {
+            let _ = sender.send(String::from_utf8_lossy(&bytes).trim().to_lowercase());
+        }
+    });
+    line.await.ok()
+}

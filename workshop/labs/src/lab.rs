@@ -1,0 +1,104 @@
+//! The course of one lab: it opens the shop, takes the guess, runs the experiment, and explains the result.
+
+use anyhow::{anyhow, bail};
+use console::style;
+use exercises::Lang;
+use kit_output::{errln, outln};
+use tokio_util::sync::CancellationToken;
+
+use crate::bench::{Bench, Stopped};
+use crate::page::Page;
+use crate::projector::Part;
+use crate::terminal::paragraph;
+use crate::{LabArgs, RightGuess, StartShop, cluster, keyboard, locks, money, options, paused, race, words};
+
+/// Whether an experiment has shown what its page describes. A race does not happen every time.
+pub(crate) enum Effect {
+    Seen,
+    NotSeen,
+}
+
+pub(crate) fn title(number: usize, page: &Page, lang: Lang) -> String {
+    format!("{} {number}: {}", words::LAB[lang as usize], page.title)
+}
+
+pub(crate) fn question(page: &Page) -> String {
+    format!("{}\n\n{}", paragraph(&page.question), options::list(&page.guesses))
+}
+
+pub(crate) fn prompt(page: &Page, lang: Lang) -> String {
+    format!("{} (A-{})", words::YOUR_GUESS[lang as usize], options::letter(page.guesses.len()))
+}
+
+/// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the question, too.
+pub(crate) async fn run(
+    number: usize,
+    guess: Option<usize>,
+    args: &LabArgs,
+    start_shop: StartShop,
+    stop: &CancellationToken,
+) -> anyhow::Result<Effect> {
+    let (lang, page) = (args.lang, Page::read(number, args.lang));
+    let (title, shows_log) = (title(number, &page, lang), number == 4);
+    let bench = Bench::open(args, number == 10, start_shop).await?;
+    let lab = async {
+        if !args.is_in_workshop {
+            outln!("{} {}", bench.say(words::WATCH), bench.link().await);
+        } else if shows_log {
+            outln!("{}\n  {}", bench.say(words::WATCH_LOG), bench.link().await);
+        }
+        bench.show(&title, &page, Part::Question).await?;
+        let guess = if guess.is_none() && args.is_interactive() { ask(&page, lang).await } else { guess };
+        bench.show(&title, &page, Part::Experiment { shows_log }).await?;
+        let right = play(number, &bench, &page).await?;
+        bench.show(&title, &page, Part::Result(right)).await?;
+        let verdict = style(paragraph(&verdict(&page, guess, right, lang))).bold();
+        outln!("\n{verdict}\n\n{}\n", paragraph(&page.why));
+        anyhow::Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
+    };
+    let effect = stop.run_until_cancelled(lab).await;
+    if let Err(error) = bench.close().await {
+        errln!("{error:#}");
+    }
+    effect.ok_or_else(|| anyhow!(Stopped(lang)))?
+}
+
+/// Asks until the answer names a guess, or is empty.
+async fn ask(page: &Page, lang: Lang) -> Option<usize> {
+    loop {
+        let answer = keyboard::ask(&prompt(page, lang)).await.filter(|answer| !answer.is_empty())?;
+        if let Some(guess) = options::chosen(&answer, &page.guesses) {
+            return Some(guess);
+        }
+    }
+}
+
+/// Runs the experiment, and prints its result.
+async fn play(number: usize, bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
+    match number {
+        1 => race::no_lock(bench).await,
+        2 => race::mutex(bench).await,
+        3 => race::shared_lock(bench).await,
+        4 => cluster::leader_lost(bench).await,
+        5 => paused::lock_expired(bench, page).await,
+        6 => money::reply_lost(bench).await,
+        7 => cluster::no_lock_needed(bench).await,
+        8 => race::released_early(bench).await,
+        9 => locks::opposite_order(bench).await,
+        10 => money::crash(bench).await,
+        11 => locks::holder_killed(bench).await,
+        12 => money::double_click(bench).await,
+        _ => bail!("lab {number} has a page and no experiment"),
+    }
+}
+
+/// Says which answer is right, and whether the learner has chosen it.
+fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> String {
+    let Some(right) = right else { return words::NOT_SEEN[lang as usize].to_owned() };
+    let words = match guess {
+        None => words::RIGHT_ANSWER,
+        Some(guess) if guess == right => words::GUESSED_RIGHT,
+        Some(_) => words::GUESSED_WRONG,
+    };
+    format!("{} {}: {}.", words[lang as usize], options::letter(right), page.guesses[right - 1])
+}

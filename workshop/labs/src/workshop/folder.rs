@@ -1,0 +1,115 @@
+//! [`Folder`]: the learner's folder, which has the exercises and the progress file.
+//!
+//! The progress file is the only file that the workshop ever replaces. It has no code, so damage to it loses none.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use clap::ValueEnum as _;
+use exercises::{Lang, Language, tr};
+use tempfile::NamedTempFile;
+
+use super::progress::{Progress, Saved};
+
+pub(super) const PROGRESS_FILE: &str = "workshop-progress.txt";
+pub(super) const DAMAGED_FILE: &str = "workshop-progress.damaged.txt";
+const OWN_FOLDER: &str = "my-workshop";
+/// A complete file has less than 500 bytes.
+const FILE_BYTES_MAX: u64 = 1 << 16;
+
+/// The current folder of the process, locked against a second workshop.
+pub(super) struct Folder {
+    pub(super) path: PathBuf,
+    /// Its path from the folder in which the workshop was started.
+    place: PathBuf,
+    _lock: File,
+}
+
+/// Returns the current folder if it is empty or has the exercises. Among other files, the workshop gets its own folder.
+pub(super) fn choose() -> &'static Path {
+    let mut entries = fs::read_dir(".").into_iter().flatten().flatten();
+    let is_empty = entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."));
+    let has_starters = Language::value_variants().iter().any(|language| language.has_starters());
+    Path::new(if is_empty || has_starters || Path::new(PROGRESS_FILE).exists() { "." } else { OWN_FOLDER })
+}
+
+/// Reads the progress file in this folder. Without one, the learner is at the start.
+pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
+    let (path, mut bytes) = (folder.join(PROGRESS_FILE), Vec::new());
+    // Opening a pipe could wait for ever.
+    if path.is_file() {
+        let name = path.display();
+        File::open(&path)
+            .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes))
+            .with_context(|| tr!(lang, "Cannot read {name}", "No se puede leer {name}"))?;
+    }
+    let mut saved = Progress::parse(&String::from_utf8_lossy(&bytes));
+    saved.is_damaged |= bytes.is_empty() && path.exists();
+    Ok(saved)
+}
+
+impl Folder {
+    pub(super) fn enter(place: &Path, lang: Lang) -> anyhow::Result<Self> {
+        let path = std::path::absolute(place).with_context(|| cannot_write(place, lang))?;
+        let open = || {
+            fs::create_dir_all(&path)?;
+            std::env::set_current_dir(&path)?;
+            // A read-only folder is refused now, and not after the learner's first answer.
+            NamedTempFile::new_in(".").map_err(|error| error.kind())?;
+            File::open(".")
+        };
+        let lock = open().with_context(|| cannot_write(&path, lang))?;
+        // Any other error means that this file system has no locks. The workshop works there, too.
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            let path = path.display();
+            bail!(tr!(
+                lang,
+                "A workshop is already running in {path}.\nContinue in its terminal, or quit it first.",
+                "Ya hay un taller en marcha en {path}.\nContinúa en su terminal, o ciérralo primero."
+            ));
+        }
+        Ok(Self { path, place: place.to_owned(), _lock: lock })
+    }
+
+    /// Returns the path under which the learner finds a file of this folder.
+    pub(super) fn name_of(&self, file: &str) -> String {
+        self.place.join(file).to_string_lossy().trim_start_matches("./").to_owned()
+    }
+
+    /// Replaces the progress file in one step, so that a crash leaves the old or the new one.
+    pub(super) fn save(&self, progress: &Progress) -> anyhow::Result<()> {
+        let save = || -> io::Result<File> {
+            let mut file = NamedTempFile::new_in(".")?;
+            file.write_all(progress.to_string().as_bytes())?;
+            file.as_file().sync_data()?;
+            Ok(file.persist(PROGRESS_FILE)?)
+        };
+        save().map(drop).with_context(|| cannot_write(&self.path, progress.lang()))
+    }
+
+    /// Keeps the damaged progress file under another name, and saves what was readable.
+    pub(super) fn repair(&self, progress: &Progress) -> anyhow::Result<()> {
+        fs::rename(PROGRESS_FILE, DAMAGED_FILE).with_context(|| cannot_write(&self.path, progress.lang()))?;
+        self.save(progress)
+    }
+
+    /// Writes a file, unless it exists.
+    pub(super) fn create(&self, name: &str, text: &str, lang: Lang) -> anyhow::Result<()> {
+        match File::create_new(name).and_then(|mut file| file.write_all(text.as_bytes())) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+            written => written.with_context(|| cannot_write(&self.path, lang)),
+        }
+    }
+}
+
+/// The error of the system follows this text.
+fn cannot_write(folder: &Path, lang: Lang) -> String {
+    let folder = folder.display();
+    tr!(
+        lang,
+        "The workshop cannot write its files into {folder}.\nStart it in a folder in which you can write. The reason",
+        "El taller no puede escribir sus archivos en {folder}.\nInícialo en una carpeta donde puedas escribir. El motivo"
+    )
+}

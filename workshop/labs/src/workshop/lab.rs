@@ -1,0 +1,45 @@
+//! The screen of a lab: the question, the learner's guess, the experiment and its explanation.
+
+use exercises::tr;
+use kit_output::outln;
+
+use super::screen::{Input, Move, Step};
+use crate::bench::Stopped;
+use crate::lab::{self, Effect};
+use crate::page::Page;
+use crate::terminal::paragraph;
+use crate::{LabArgs, StartShop, keyboard, options, words};
+
+/// Runs a lab. It gets its tick if the experiment shows its effect, whatever the learner has guessed.
+pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartShop) -> anyhow::Result<Move> {
+    let (lang, screen) = (step.progress.lang(), step.screen);
+    let page = Page::read(number, lang);
+    step.begin();
+    outln!("{}\n{}", lab::question(&page), step.keys(&tr!(lang, "s skip", "s saltar")));
+    let mut guess = None;
+    while guess.is_none() {
+        match screen.ask(&lab::prompt(&page, lang)).await {
+            Input::Move(next) => return Ok(next),
+            Input::Text(answer) => guess = options::chosen(&answer, &page.guesses),
+            Input::Enter => {}
+        }
+    }
+    outln!();
+    let effect = lab::run(number, guess, &LabArgs::for_workshop(lang), start_shop, &screen.stop).await;
+    let again = tr!(lang, "Enter try again · s skip", "Enter repetir · s saltar");
+    let (keys, at_enter) = match effect {
+        Ok(Effect::Seen) => {
+            step.tick()?;
+            outln!("{}", step.done());
+            (tr!(lang, "Enter continue", "Enter continuar"), Move::Forward)
+        }
+        Ok(Effect::NotSeen) => (again, Move::To(step.part)),
+        Err(error) if error.is::<Stopped>() => return Ok(Move::Quit),
+        Err(error) => {
+            outln!("{}\n", paragraph(&format!("{} {error:#}", words::CANNOT_RUN[lang as usize])));
+            (again, Move::To(step.part))
+        }
+    };
+    keyboard::forget_enter().await;
+    Ok(screen.ask_for_move(&step.keys(&keys), at_enter, lang).await)
+}

@@ -1,0 +1,143 @@
+//! `last-ticket workshop`: leads a learner through the labs and the exercises, and remembers the place.
+//!
+//! The workshop shows one screen at a time. Each screen ends with the learner's [`Move`], which chooses the next one.
+//!
+//! | module | what it has |
+//! |---|---|
+//! | `progress` | what the workshop remembers, and its form as text |
+//! | `folder` | chooses and locks the learner's folder, and stores the progress in it |
+//! | `screen` | what all screens share: the heading, the keys and the prompt |
+//! | `welcome`, `path`, `lab`, `exercise`, `worksheet` | the screens |
+
+mod exercise;
+mod folder;
+mod lab;
+mod path;
+mod progress;
+mod screen;
+mod welcome;
+mod worksheet;
+
+use std::io::{IsTerminal as _, stdin};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use exercises::plan::Part;
+use exercises::{Lang, Language, tr};
+use kit_output::{errln, outln};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::{COULD_NOT_RUN, StartShop};
+use folder::Folder;
+use progress::{Plan, Progress};
+use screen::{Move, Screen, Step};
+
+/// Flags of `last-ticket workshop`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct WorkshopArgs {
+    /// Language of the texts [default: your last choice, or that of LC_ALL, LC_MESSAGES or LANG]
+    #[arg(long, env = "LAB_LANG", value_enum, ignore_case = true)]
+    lang: Option<Lang>,
+
+    /// Programming language of the exercises [default: asks once]
+    #[arg(long, env = "EXERCISE_LANGUAGE", value_enum, ignore_case = true)]
+    language: Option<Language>,
+
+    /// The steps to take [default: your last choice, or whole]
+    #[arg(long, env = "WORKSHOP_PLAN", value_enum, ignore_case = true)]
+    plan: Option<Plan>,
+
+    /// How long your program may take until its next call or its end; at most 1h
+    #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_name = "TIME")]
+    #[arg(value_parser = exercises::parse_timeout)]
+    timeout: Duration,
+}
+
+impl WorkshopArgs {
+    /// Lets the flags replace the earlier choices.
+    fn apply(&self, saved: Progress) -> Progress {
+        let (lang, language) = (self.lang.or(saved.lang), self.language.or(saved.language));
+        Progress { lang, language, plan: self.plan.unwrap_or(saved.plan), ..saved }
+    }
+}
+
+/// Runs the workshop until the learner quits. Returns the exit status: 0, or 3 if it could not run.
+///
+/// Call it from `main` only: it handles the signals of the process, and can change its current folder.
+pub async fn run(args: WorkshopArgs, start_shop: StartShop) -> ExitCode {
+    match open(&args, start_shop).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            errln!("{error:#}");
+            ExitCode::from(COULD_NOT_RUN)
+        }
+    }
+}
+
+async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> {
+    let (place, program) = (folder::choose(), crate::program());
+    let saved = folder::read(place, args.lang.unwrap_or_else(Lang::of_locale))?;
+    let mut progress = args.apply(saved.progress);
+    if !stdin().is_terminal() || !kit_output::stdout().is_terminal() {
+        path::print(&progress, saved.is_damaged, &program);
+        return Ok(());
+    }
+    let screen = Screen { stop: stop_at_signal()? };
+    let folder = Folder::enter(place, progress.lang())?;
+    if saved.is_damaged && welcome::repair(&screen, &folder, &progress).await? == Move::Quit {
+        return Ok(());
+    }
+    let Some(language) = welcome::language(&screen, &folder, &mut progress).await else { return Ok(()) };
+    lead(&screen, &folder, &mut progress, language, args.timeout, start_shop).await?;
+    let goodbye = tr!(
+        progress.lang(),
+        "Your progress is saved. To continue, run this in the same folder:",
+        "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:"
+    );
+    outln!("\n{goodbye}\n  {program} workshop");
+    Ok(())
+}
+
+/// Shows one screen after the other, until the learner quits.
+async fn lead(
+    screen: &Screen,
+    folder: &Folder,
+    progress: &mut Progress,
+    language: Language,
+    timeout: Duration,
+    start_shop: StartShop,
+) -> anyhow::Result<()> {
+    let mut next = Move::Path;
+    loop {
+        let part = progress.current();
+        folder.save(progress)?;
+        let step = Step { screen, folder, progress, part };
+        next = match (next, part) {
+            (Move::Quit, _) => return Ok(()),
+            (Move::Path, _) => path::show(screen, step.progress).await,
+            (_, Part::Lab(number)) => lab::show(step, number, start_shop).await?,
+            (_, Part::Exercise(number)) => exercise::show(step, number, language, timeout).await?,
+            (_, Part::Worksheet) => worksheet::show(step).await?,
+        };
+        match next {
+            Move::Forward => progress.at = progress.open_after(part),
+            Move::Back => progress.at = progress.before(part),
+            Move::To(chosen) => progress.at = chosen,
+            Move::Path | Move::Quit => {}
+        }
+    }
+}
+
+/// Returns a token that Ctrl-C cancels. A closed terminal does so too, because the learner's programs must end with it.
+fn stop_at_signal() -> anyhow::Result<CancellationToken> {
+    let stop = service_kit::shutdown::on_signal()?;
+    for kind in [SignalKind::hangup(), SignalKind::quit()] {
+        let (mut signal, stop) = (signal(kind)?, stop.clone());
+        tokio::spawn(async move {
+            signal.recv().await;
+            stop.cancel();
+        });
+    }
+    Ok(stop)
+}

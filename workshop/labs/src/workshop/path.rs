@@ -1,0 +1,83 @@
+//! The screen with all steps and their ticks.
+
+use console::style;
+use exercises::plan::Part;
+use exercises::tr;
+use kit_output::{errln, outln};
+
+use super::folder::PROGRESS_FILE;
+use super::progress::{Progress, name, part_named};
+use super::screen::{Input, Move, Screen, heading, keys, title, workshop_title};
+
+/// Shows the path, and asks for the step to take.
+pub(super) async fn show(screen: &Screen, progress: &Progress) -> Move {
+    let (lang, current, last) = (progress.lang(), progress.current(), progress.parts().len());
+    let step = progress.step_of(current);
+    heading(&workshop_title(lang), &tally(progress));
+    outln!("{}", steps(progress));
+    let prompt = keys(&tr!(
+        lang,
+        "Enter start step {step} · 1-{last} another step · q quit",
+        "Enter empezar el paso {step} · 1-{last} otro paso · q salir"
+    ));
+    loop {
+        match screen.ask(&prompt).await {
+            Input::Move(next) => return next,
+            Input::Enter => return Move::To(current),
+            Input::Text(text) => match chosen(&text, progress) {
+                Some(part) => return Move::To(part),
+                None => outln!("{}", tr!(lang, "The list has no such step.", "La lista no tiene ese paso.")),
+            },
+        }
+    }
+}
+
+/// Prints the path for a script or a pipe.
+pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
+    let lang = progress.lang();
+    let next = progress.current().command(&lang.keep_in(program.to_owned()), lang);
+    let advice = tr!(
+        lang,
+        "The workshop needs a terminal. Without one, run the next step yourself:",
+        "El taller necesita una terminal. Sin ella, ejecuta tú el siguiente paso:"
+    );
+    outln!("{} ({})\n\n{}\n{advice}\n  {next}", workshop_title(lang), tally(progress), steps(progress));
+    if is_damaged {
+        let note = tr!(
+            lang,
+            "is damaged, so some ticks may be missing",
+            "está dañado, así que pueden faltar marcas"
+        );
+        errln!("{PROGRESS_FILE} {note}.");
+    }
+}
+
+/// Reads the number of a step, or a name such as `lab 5`, which a teacher would say.
+fn chosen(text: &str, progress: &Progress) -> Option<Part> {
+    let (number, named) = (text.trim_end_matches('.').parse(), part_named(text));
+    progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)) || named == Some(part))
+}
+
+fn tally(progress: &Progress) -> String {
+    let all = progress.parts().iter().filter(|part| **part != Part::Worksheet).count();
+    let done = all - progress.open().count();
+    tr!(
+        progress.lang(),
+        "{done} of {all} labs and exercises done",
+        "{done} de {all} laboratorios y ejercicios hechos"
+    )
+}
+
+fn steps(progress: &Progress) -> String {
+    let line = |&part: &Part| {
+        let (lang, step) = (progress.lang(), progress.step_of(part));
+        let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
+        let text = format!("{step:>2}  {:<46}{}", title(part, lang), name(part, lang));
+        if part == progress.current() {
+            format!("{} {tick} {}\n", style("→").cyan().bold(), style(text).cyan().bold())
+        } else {
+            format!("  {tick} {text}\n")
+        }
+    };
+    progress.parts().iter().map(line).collect()
+}
