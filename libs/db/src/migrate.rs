@@ -10,56 +10,10 @@
 use anyhow::{Context as _, ensure};
 use sqlx::migrate::{AppliedMigration, Migrate, Migration, Migrator};
 use sqlx::{AssertSqlSafe, SqlSafeStr as _};
-use ticketing_migrations::first_release;
+use ticketing_migrations::first_release::{CONVERSIONS, Conversion};
 
 /// The table in which sqlx records the migrations.
 pub(crate) const HISTORY: &str = "_sqlx_migrations";
-
-/// How one database of 432e785 is converted.
-struct Conversion {
-    /// The name of the service's first migration, then and today.
-    name: &'static str,
-    /// Its tables, each before those that it refers to.
-    tables: &'static [&'static str],
-    /// For SQLite and for PostgreSQL: how the checksum of its first migration begins, with LF and with CRLF as line ends, and
-    /// the statements that copy its rows.
-    engines: [([u64; 2], &'static str); 2],
-}
-
-const CONVERSIONS: [Conversion; 4] = [
-    Conversion {
-        name: "purchases",
-        tables: &["stale_write", "answer", "purchase_item", "purchase"],
-        engines: [
-            ([0xf942_cb89_e443_de0f, 0xcef1_51b7_aea3_f810], first_release::CHECKOUT_SQLITE),
-            ([0xd447_abd0_c86c_d659, 0xb487_3431_44d2_97cf], first_release::CHECKOUT_POSTGRES),
-        ],
-    },
-    Conversion {
-        name: "inventory",
-        tables: &["refused_token", "accepted_token", "ticket", "hold_item", "hold", "event"],
-        engines: [
-            ([0xa600_25b8_bb75_02b6, 0xf189_7186_8ee3_67c0], first_release::INVENTORY),
-            ([0xa4b8_c340_79a9_3d1f, 0x61ac_42fb_95db_1086], first_release::INVENTORY),
-        ],
-    },
-    Conversion {
-        name: "payments",
-        tables: &["stale_write", "refund", "payment"],
-        engines: [
-            ([0x9098_def7_c4d4_095c, 0x04af_aadc_57da_2d12], first_release::BILLING),
-            ([0x803a_586d_0f01_be2d, 0x50fd_a5c5_978f_bed3], first_release::BILLING),
-        ],
-    },
-    Conversion {
-        name: "ledger",
-        tables: &["entry", "reference"],
-        engines: [
-            ([0x5d41_1066_d59e_4af8, 0x7253_56f5_2e1d_1496], first_release::GATEWAY),
-            ([0xeccd_f9f2_024f_9ab9, 0xf546_a982_18f1_36bc], first_release::GATEWAY),
-        ],
-    },
-];
 
 /// Applies the migrations that are missing. On PostgreSQL, other instances wait until the connection is closed.
 pub(crate) async fn run(connection: &mut (impl Migrate + Send), migrator: &Migrator) -> anyhow::Result<()> {
