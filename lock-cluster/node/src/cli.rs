@@ -126,6 +126,19 @@ impl EmbeddedNodeArgs {
     pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
         self.embed_lock_node.map(|id| self.member.into_config(id, enable_faults)).transpose()
     }
+
+    /// Returns the URLs at which clients reach the configured members.
+    pub fn client_urls(&self) -> Vec<String> {
+        self.member.members.iter().map(Member::client_url).collect()
+    }
+
+    /// Reads the token that the members require from their clients, if there is one.
+    ///
+    /// # Errors
+    /// Its file cannot be read.
+    pub fn client_token(&self) -> anyhow::Result<Option<Secret>> {
+        Secret::read(self.member.client_token_file.as_deref(), CLIENT_TOKEN)
+    }
 }
 
 impl MemberArgs {

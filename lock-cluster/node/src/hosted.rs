@@ -69,13 +69,14 @@ impl HostedNode {
                     Err(anyhow!("the lock node in this process had to stop: {reason}"))
                 }
             };
-            node.shutdown().await;
+            node.hand_over_and_shut_down().await;
             ended
         });
         Ok(Self { stop, hosting })
     }
 
     /// Stops the member. Call it after everything in the process that holds locks has stopped.
+    /// A leader first lets another member take over.
     ///
     /// # Errors
     /// The member had failed. The program should exit with an error, so that its supervisor notices.

@@ -17,6 +17,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use kit_output::{Output, announce, errln};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
+use service_kit::args::only_own_variables;
 use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 
 /// A member of the lock cluster: named locks with fencing tokens, replicated by Raft.
@@ -50,12 +51,14 @@ const JOINING: &str = "\
 To add a member to a cluster: start the node with an empty directory, an id that no member has, --member for itself and \
 for the others, and without --bootstrap; then run\n\n    \
 lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
-To replace a member whose disk is lost: add another one in the same way, then run\n\n    lockctl members remove OLD_ID";
+To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    lockctl members remove ID";
 
 fn main() -> ExitCode {
     let output = Output::start("lock-node");
-    let mut command = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
-    let status = match command.try_get_matches_from_mut(std::env::args_os()) {
+    let command = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
+    let arguments: Vec<_> = std::env::args_os().collect();
+    let mut command = only_own_variables(command, &arguments);
+    let status = match command.try_get_matches_from_mut(arguments) {
         Ok(matches) => run_command(command, &matches).map_or_else(
             |error| {
                 errln!("Error: {error:?}");
@@ -95,7 +98,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         () = shutdown.cancelled() => None,
         why = node.failed() => Some(why),
     };
-    node.shutdown().await;
+    node.hand_over_and_shut_down().await;
     match failed {
         None => Ok(()),
         Some(why) => Err(anyhow::anyhow!("the node had to stop: {why}")),

@@ -5,7 +5,7 @@
 //! let node = lock_node::Node::start(config).await?;
 //! println!("clients: {}", node.client_url());
 //! // … until the program ends, or `node.failed()` resolves …
-//! node.shutdown().await;
+//! node.hand_over_and_shut_down().await;
 //! # Ok(())
 //! # }
 //! ```
@@ -22,13 +22,13 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Addresses, NodeConfig};
+use crate::config::{Addresses, Member, NodeConfig};
 use crate::faults::NodeFaults;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
 use crate::raft::peer::{Founding, Key, PeerNetwork, PeerPort, Peers};
 use crate::raft::snapshot::SnapshotDir;
-use crate::raft::{Consensus, Identity, SNAPSHOT_EVERY, StateMachine, nodes};
+use crate::raft::{Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;
@@ -36,6 +36,9 @@ use crate::{http, upgrade};
 
 /// A running member of the cluster.
 pub struct Node {
+    me: Member,
+    /// Whether this process hosts all members, which then start and stop together.
+    is_among_all: bool,
     client_url: String,
     service: LockService,
     consensus: Consensus<Tokio>,
@@ -94,7 +97,7 @@ impl Node {
         let client_port = service_kit::bind(config.client_addr)?;
         let peer_port = service_kit::bind(config.peer_addr)?;
         note_free_ports(&mut config, &client_port, &peer_port)?;
-        let me = config.me()?;
+        let me = config.me()?.clone();
         let (client_url, hosts) = (me.client_url(), config.hosts.clone().and(&me.client_addr));
 
         let faults = NodeFaults::new(config.enable_faults, &config.members);
@@ -150,7 +153,20 @@ impl Node {
         let router = http::router(api.clone(), faults.switches().clone());
         let clients = service_kit::serve(client_port, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "lock node started");
-        Ok(Self { client_url, service, consensus, faults, closing, api, clients, peers, tasks })
+        let is_among_all = addresses == Addresses::Configured;
+        Ok(Self {
+            me,
+            is_among_all,
+            client_url,
+            service,
+            consensus,
+            faults,
+            closing,
+            api,
+            clients,
+            peers,
+            tasks,
+        })
     }
 
     /// The base URL under which this node serves clients.
@@ -173,8 +189,20 @@ impl Node {
     pub async fn failed(&self) -> String {
         tokio::select! {
             why = self.consensus.stopped() => why,
-            why = self.peers.expelled() => why,
+            why = self.peers.expelled() => match self.is_among_all {
+                true => why,
+                false => format!("{why}.\n{}", steps_to_rejoin(&self.me)),
+            },
         }
+    }
+
+    /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that
+    /// clients do not have to wait for an election. That takes at most one second.
+    pub async fn hand_over_and_shut_down(self) {
+        if !self.is_among_all {
+            self.consensus.hand_over(&self.service.status()).await;
+        }
+        self.shutdown().await;
     }
 
     /// Stops serving, and closes the connections and the disk.
@@ -193,6 +221,17 @@ impl Node {
         }
         self.consensus.shutdown().await;
     }
+}
+
+/// Says how a member that has lost its disk returns to the cluster, with commands to copy.
+fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member) -> String {
+    format!(
+        "If its data still exists, put it back. Otherwise, while the other members run:\n  \
+         1. lockctl members remove {id}\n  \
+         2. Start this program again, with an empty data directory.\n  \
+         3. lockctl members add {id} --peer-addr {peer_addr} --client-addr {client_addr}\n\
+         See {LOST_DATA_HELP}"
+    )
 }
 
 /// Replaces port 0 in the node's own entry by the port that the system has chosen.

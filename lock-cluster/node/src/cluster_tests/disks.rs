@@ -25,12 +25,12 @@ async fn a_member_that_lost_its_disk_is_refused_with_what_to_do() {
     cluster.dirs[lost] = tempfile::tempdir().unwrap();
     cluster.launch(lost).await;
     let why = stops(&cluster, lost).await;
-    assert!(why.contains("add it under a new id"), "{why}");
+    assert!(why.contains("add it again"), "{why}");
     let status = cluster.service(lost).status();
     assert_eq!((status.applied_index, status.term), (None, 0), "it has received no entry and has not voted");
     cluster.stop(lost).await;
 
-    // The replacement works as the message says.
+    // A member with a new id can replace it, too.
     let new = cluster.take_in().await;
     let lead = cluster.lead().await;
     lead.remove_member(lost as u64 + 1).await.unwrap();
@@ -52,7 +52,7 @@ async fn a_founder_that_lost_its_disk_founds_no_second_cluster() {
     cluster.launch(0).await;
     cluster.launch(1).await;
     let why = stops(&cluster, 0).await;
-    assert!(why.contains("add it under a new id"), "{why}");
+    assert!(why.contains("add it again"), "{why}");
     assert_eq!(cluster.service(0).status().members, []);
     cluster.stop(0).await;
 
@@ -72,7 +72,7 @@ async fn the_disk_of_a_new_member_is_recorded_before_it_votes() {
     cluster.dirs[new] = tempfile::tempdir().unwrap();
     cluster.launch(new).await;
     let why = stops(&cluster, new).await;
-    assert!(why.contains("add it under a new id"), "{why}");
+    assert!(why.contains("add it again"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

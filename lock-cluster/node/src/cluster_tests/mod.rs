@@ -11,6 +11,7 @@ mod changes;
 mod disks;
 mod expiry;
 mod founding;
+mod hand_over;
 mod large;
 mod trouble;
 mod waiting;

@@ -62,6 +62,9 @@ pub(crate) struct OtherCluster {
     other: ClusterId,
 }
 
+/// Where the manual says how a member returns after it has lost its disk.
+pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
+
 const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
@@ -88,19 +91,19 @@ impl Identity {
             Ok(text) => {
                 let (disk, log_begun, cluster) = parse(&text, member)?;
                 if log_begun && !Self::has_log(dir) {
-                    return Err(wrong(
+                    return Err(wrong(&format!(
                         "its log is gone, and with it what this member voted and acknowledged. Remove the member, and \
-                         add it under a new id with an empty directory",
-                    ));
+                         add it again with an empty directory: see {LOST_DATA_HELP}",
+                    )));
                 }
                 Ok(identity(disk, cluster))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
-                    return Err(wrong(
+                    return Err(wrong(&format!(
                         "it has a log and no identity: an earlier version wrote it, or a part of it is lost. Start \
-                         with an empty directory; in a cluster that continues, under a new id",
-                    ));
+                         with an empty directory; in a cluster that continues, remove the member first: see {LOST_DATA_HELP}",
+                    )));
                 }
                 let new = identity(DiskId::new(), None);
                 new.write(false, None)?;

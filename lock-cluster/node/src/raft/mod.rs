@@ -12,12 +12,14 @@
 //! | settings | `settings` |
 //!
 //! `consensus` is the handle that the service uses. `membership` changes the members, `members` and `identity` make sure
-//! that a member keeps its disk and its cluster, and `status` and `tail` report.
+//! that a member keeps its disk and its cluster, and `status` and `tail` report. `hand_over` finds a successor for a
+//! leader that stops.
 
 mod commit_hold;
 mod consensus;
 #[cfg(test)]
 pub(crate) mod flush_tests;
+mod hand_over;
 mod identity;
 mod ids;
 #[cfg(test)]
@@ -36,7 +38,7 @@ pub mod types;
 pub use commit_hold::{COMMIT_HELD, CommitHold};
 pub(crate) use consensus::nodes;
 pub use consensus::{Consensus, Pending};
-pub(crate) use identity::Identity;
+pub(crate) use identity::{Identity, LOST_DATA_HELP};
 pub use ids::{ClusterId, DiskId};
 pub use peer::pace;
 pub(crate) use settings::SNAPSHOT_EVERY;

@@ -19,7 +19,7 @@ use lock_api::{
     Answer, Call, Problem, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Reason, Request, Response, SILENCE_MAX,
     WriteDeadline,
 };
-use service_kit::Seat;
+use service_kit::Slot;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{interval_at, sleep, sleep_until};
@@ -40,7 +40,7 @@ const READ_BYTES: usize = 8 << 10;
 const CLOSE_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Serves an upgraded connection. `read` was received together with the upgrade.
-pub(super) async fn serve(api: &Api, slot: &Seat, batching: Batching, stream: TcpStream, read: &[u8]) {
+pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: TcpStream, read: &[u8]) {
     let (reader, writer) = stream.into_split();
     let reader = FrameReader::new(reader).after(read).reading(READ_BYTES);
     let waiting = PipeWaiting::default();

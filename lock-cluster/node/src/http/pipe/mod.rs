@@ -18,7 +18,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use service_kit::metrics::latency_histogram;
-use service_kit::{Metrics, Problem, Seat};
+use service_kit::{Metrics, Problem, Slot};
 use tokio::net::TcpStream;
 use tokio_util::task::TaskTracker;
 
@@ -89,7 +89,7 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
     let batching =
         if lists(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
     let extensions = request.extensions_mut();
-    let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Seat>>());
+    let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Slot>>());
     let Some((upgrade, slot)) = connection.filter(|_| is_asked_for) else {
         let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, "upgrade-required")
             .detail(format!("a pipe needs the headers Connection: upgrade and Upgrade: {PROTOCOL}"));

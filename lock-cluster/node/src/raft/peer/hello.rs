@@ -6,7 +6,7 @@
 //! * it looks for another member: addresses change hands;
 //! * it belongs to another cluster, which has the same secret;
 //! * its disk is not the one that the log records for this member: then its votes and entries are lost, and it must not
-//!   take part under this id any more (decision 0016).
+//!   take part until it was removed and added again (decision 0016).
 //!
 //! The last refusal stops a node for good. So it counts only from a node whose own disk is the one that the log records.
 //!
@@ -59,7 +59,7 @@ pub(super) enum Refusal {
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
         "it has another disk than the log records for this member, so what it voted and acknowledged is lost. Remove \
-         the member, and add it under a new id with an empty data directory"
+         the member, and add it again with an empty data directory"
     )]
     LostDisk,
 }
@@ -163,7 +163,7 @@ mod tests {
 
         let (opened, _) = meet([None, None], 2, [other, None]).await;
         let error = opened.unwrap_err();
-        assert!(error.to_string().contains("add it under a new id"), "{error}");
+        assert!(error.to_string().contains("add it again"), "{error}");
         assert!(!has_lost_its_disk(&error), "the accepting end has lost its disk");
     }
 

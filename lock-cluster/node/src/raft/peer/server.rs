@@ -11,7 +11,7 @@ use futures::StreamExt;
 use lock_api::frame::decode;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
-use service_kit::{Seat, Seats};
+use service_kit::{Slot, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -50,7 +50,7 @@ pub(crate) struct PeerPort {
 impl PeerPort {
     /// Serves the other members until `closing` is cancelled; then closes all connections.
     pub(crate) async fn serve(self, listener: TcpListener, closing: CancellationToken) {
-        let slots = Seats::new(CONNECTIONS_MAX);
+        let slots = Slots::new(CONNECTIONS_MAX);
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
@@ -72,7 +72,7 @@ impl PeerPort {
         connections.shutdown().await;
     }
 
-    async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Seat) {
+    async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
         match self.answer(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 if self.peers.problems.is_news(STRANGERS, &error) {
@@ -84,7 +84,7 @@ impl PeerPort {
         }
     }
 
-    async fn answer(&self, stream: TcpStream, slot: Seat) -> io::Result<()> {
+    async fn answer(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let introduced = async {
             let mut channel = Channel::accept(stream, &self.key).await?;
