@@ -67,6 +67,18 @@ impl Db {
         checked.with_context(|| cannot_open(url))
     }
 
+    /// Waits until the PostgreSQL server at `url` is running, and logs why it waits. Fails if the
+    /// URL is malformed, or if an attempt fails after `limit` has passed.
+    ///
+    /// A server that refuses the login is running, too: [`Db::connect`] then reports that error.
+    pub async fn wait_for_server(url: &str, limit: Duration) -> anyhow::Result<()> {
+        let url = &with_scheme_if_server(url.trim());
+        match engine_of(url)? {
+            Engine::Sqlite => Ok(()),
+            Engine::Postgres => postgres::wait_for_server(url, limit).await.with_context(|| cannot_open(url)),
+        }
+    }
+
     pub fn engine(&self) -> Engine {
         match &self.inner {
             Inner::Sqlite(_) => Engine::Sqlite,

@@ -3,7 +3,7 @@
 //! A service has one struct for its flags and its settings. Programs fill it from the command line; tests, and the
 //! program that starts all services, begin with [`defaults`] and set the fields.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -100,6 +100,16 @@ pub struct LockArgs {
     pub lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
 }
 
+impl LockArgs {
+    /// Uses these URLs if none are set, and this token if none is set.
+    pub fn fill_in(&mut self, urls: Vec<String>, token: Option<Secret>) {
+        if self.lock_urls.iter().all(|url| url.trim().is_empty()) {
+            self.lock_urls = urls;
+        }
+        self.lock_token = self.lock_token.take().or(token);
+    }
+}
+
 /// The presenter's token: the front door requires it, and programs that work for the presenter send it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PresenterArgs {
@@ -134,6 +144,30 @@ pub fn defaults<A: clap::Args>() -> A {
         if reads_variable { arg.default_value("env:") } else { arg }
     });
     A::from_arg_matches(&command.get_matches_from(["defaults"])).expect("every flag has a default")
+}
+
+/// Makes a program ignore the variables that are not meant for it. `arguments` is its command line.
+///
+/// If the first argument is a subcommand, the flags of the main command do not apply. But clap would
+/// still read their variables, and fail on a value that it cannot parse.
+pub fn only_own_variables(command: Command, arguments: &[OsString]) -> Command {
+    let runs_subcommand = arguments.get(1).is_some_and(|first| command.find_subcommand(first).is_some());
+    command.mut_args(|arg| {
+        let is_unused = runs_subcommand && !arg.is_global_set();
+        if is_unused || arg.get_env().is_some_and(is_service_link) {
+            arg.env(None::<&'static str>)
+        } else {
+            arg
+        }
+    })
+}
+
+/// Whether Kubernetes has set this variable. For a Service named `gateway`, all pods of the
+/// namespace get a "service link" such as `GATEWAY_PORT=tcp://10.96.0.7:8401`.
+fn is_service_link(variable: &OsStr) -> bool {
+    let value = std::env::var(variable).unwrap_or_default();
+    variable.to_string_lossy().ends_with("_PORT")
+        && matches!(value.split_once("://"), Some(("tcp" | "udp" | "sctp", _)))
 }
 
 /// A parser for which an empty variable counts as not set. Compose and shell scripts pass on a variable that is not set as an

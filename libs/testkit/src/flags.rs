@@ -3,6 +3,7 @@
 use clap::Command;
 
 /// Checks that each flag of a program and of its subcommands has an environment variable and a help text.
+/// Kubernetes must not use the name of the variable.
 #[track_caller]
 pub fn check_flags(command: Command) {
     command.clone().debug_assert();
@@ -18,9 +19,19 @@ fn check(command: &Command, missing: &mut Vec<String>) {
         if flag.get_env().is_none() {
             missing.push(format!("{} has no environment variable", of()));
         }
+        if flag.get_env().is_some_and(|name| is_set_by_kubernetes(&name.to_string_lossy())) {
+            missing.push(format!("{} has a variable that a Service of Kubernetes can set", of()));
+        }
         if flag.get_help().is_none() {
             missing.push(format!("{} has no help text", of()));
         }
     }
     command.get_subcommands().for_each(|command| check(command, missing));
+}
+
+/// A Service `x` sets `X_PORT`, `X_PORT_80_TCP…`, `X_SERVICE_HOST` and `X_SERVICE_PORT…`.
+fn is_set_by_kubernetes(name: &str) -> bool {
+    // This name is released, so `only_own_variables` looks at its value instead.
+    name != "GATEWAY_PORT"
+        && (name.ends_with("_PORT") || name.contains("_PORT_") || name.ends_with("_SERVICE_HOST"))
 }

@@ -3,18 +3,18 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::builder::ArgPredicate;
 use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
-use last_ticket::lab::LabArgs;
-use last_ticket::{EmbeddedMember, Resources, Shop, ShopConfig};
-use lock_node::cli::EmbeddedNodeArgs;
-use service_kit::{TelemetryArgs, input};
+use last_ticket::lab::{LabArgs, WorkshopArgs};
+use last_ticket::{Resources, Shop, ShopConfig};
+use service_kit::TelemetryArgs;
+use service_kit::args::only_own_variables;
+use service_kit::shutdown::StopArgs;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
-use crate::welcome::{self, Invitation, random_secret};
+use crate::service::Service;
+use crate::welcome::{self, Invitation};
 
 /// A ticket shop that shows race conditions, and how to prevent them
 ///
@@ -23,7 +23,7 @@ use crate::welcome::{self, Invitation, random_secret};
 /// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data. If a default port of an
 /// inner part is taken, it chooses a free one and prints it.
 ///
-/// `last-ticket lab` lists the labs of the workshop, and `last-ticket exercise` its exercises. Each other command
+/// `last-ticket workshop` leads you through the workshop; `lab` and `exercise` run one part of it. Each other command
 /// starts one instance of one service; `docker-compose.yml` shows how they fit together.
 #[derive(Debug, clap::Parser)]
 #[command(name = "last-ticket", version, propagate_version = true, args_conflicts_with_subcommands = true)]
@@ -40,6 +40,10 @@ pub(crate) struct Args {
     #[command(flatten)]
     pub(crate) telemetry: TelemetryArgs,
 
+    /// The delay before a stop.
+    #[command(flatten)]
+    pub(crate) stop: StopArgs,
+
     /// Threads that run the requests. One is fastest where many services share a few cores [default: by the number of cores]
     #[arg(long, env = "WORKER_THREADS", global = true, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) worker_threads: Option<u16>,
@@ -52,8 +56,9 @@ pub(crate) struct Args {
 impl Args {
     /// Reads the command line and the environment of this process.
     pub(crate) fn read() -> Result<Self, clap::Error> {
-        let mut command = Self::command();
-        let matches = command.try_get_matches_from_mut(arguments())?;
+        let arguments = arguments();
+        let mut command = only_own_variables(Self::command(), &arguments);
+        let matches = command.try_get_matches_from_mut(arguments)?;
         let named = command.get_arguments().filter(|arg| {
             matches
                 .value_source(arg.get_id().as_str())
@@ -79,6 +84,8 @@ fn arguments() -> Vec<OsString> {
 /// A lab, an exercise, or one service.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
+    /// Take the workshop: labs and exercises, step by step; it continues where you stopped
+    Workshop(WorkshopArgs),
     /// Run a lab of the workshop: a race condition, without and with protection
     Lab(LabArgs),
     /// Fix a race in your own program, in any language; a judge tries the orders of its calls
@@ -91,116 +98,6 @@ pub(crate) enum Command {
         /// The shell
         shell: clap_complete::Shell,
     },
-}
-
-/// One instance of one service.
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Service {
-    /// Start inventory: events, holds and tickets
-    Inventory(Box<Hosting<inventory::Config>>),
-    /// Start billing: authorizes, captures, voids and refunds payments
-    Billing(Box<Hosting<billing::Config>>),
-    /// Start checkout: buys tickets with the help of inventory and billing
-    Checkout(Box<Hosting<checkout::Config>>),
-    /// Start the card gateway: simulates the company that charges cards
-    Gateway(Box<card_gateway::Config>),
-    /// Start the front door: the page, the public API, the audit and the rounds
-    Boxoffice(Box<FrontDoor>),
-}
-
-/// The flags of a front door in its own process.
-#[derive(Debug, clap::Args)]
-pub(crate) struct FrontDoor {
-    #[command(flatten)]
-    config: boxoffice::Config,
-
-    /// Address at which browsers reach this front door, outside its container or proxy. With it, the front door waits until
-    /// the shop can sell, then prints the presenter's link [default: none]
-    #[arg(long, env = "PUBLIC_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
-    public_url: Option<String>,
-}
-
-/// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
-#[derive(Debug, clap::Args)]
-#[command(mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>)))]
-pub(crate) struct Hosting<C: clap::Args> {
-    #[command(flatten)]
-    config: C,
-
-    #[command(
-        flatten,
-        next_help_heading = "Embedded lock node (its members are the default of --lock-urls)"
-    )]
-    node: EmbeddedNodeArgs,
-}
-
-impl Service {
-    /// Runs the service until `shutdown` is cancelled. Prints `ready http://<address>` when it listens.
-    ///
-    /// # Errors
-    /// The service cannot start, or a part of it failed.
-    pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let stop = shutdown.clone();
-        let mut invitation = None;
-        let (member, start) = match self {
-            Self::Inventory(args) => {
-                let Hosting { mut config, node } = *args;
-                check_strategy(&config, &node)?;
-                let (service, cluster) = (&config.service, &mut config.guard.cluster);
-                let member = EmbeddedMember::start(node, service, inventory::MIGRATIONS, cluster, shutdown);
-                (member.await?, inventory::start(config, stop))
-            }
-            Self::Billing(args) => {
-                let Hosting { mut config, node } = *args;
-                let (service, cluster) = (&config.service, &mut config.locks.cluster);
-                let member = EmbeddedMember::start(node, service, billing::MIGRATIONS, cluster, shutdown);
-                (member.await?, billing::start(config, stop))
-            }
-            Self::Checkout(args) => {
-                let Hosting { mut config, node } = *args;
-                let (service, cluster) = (&config.service, &mut config.locks.cluster);
-                let member = EmbeddedMember::start(node, service, checkout::MIGRATIONS, cluster, shutdown);
-                (member.await?, checkout::start(config, stop))
-            }
-            Self::Gateway(config) => (None, card_gateway::start(*config, stop)),
-            Self::Boxoffice(args) => {
-                let FrontDoor { mut config, public_url } = *args;
-                invitation = public_url.map(|url| Invitation::to(url, &mut config)).transpose()?;
-                let token = &mut config.presenter.presenter_token;
-                // Others in the network can reach this address. Without a token they could create events.
-                if token.is_none() && !config.listen.ip().is_loopback() {
-                    announce!("presenter's token {}", token.insert(random_secret()).expose());
-                }
-                (None, boxoffice::start(config, stop))
-            }
-        };
-        let served = match (start.await, invitation) {
-            (Ok(running), Some(invitation)) => {
-                let _printing =
-                    AbortOnDropHandle::new(tokio::spawn(invitation.print_when_ready(running.addr)));
-                running.join().await
-            }
-            (Ok(running), None) => {
-                announce!("ready http://{}", running.addr);
-                running.join().await
-            }
-            (Err(error), _) => Err(error),
-        };
-        if let Some(member) = member {
-            member.stop().await?;
-        }
-        served
-    }
-}
-
-/// Refuses a strategy that this instance of inventory cannot serve, before it or its lock node creates data.
-fn check_strategy(config: &inventory::Config, node: &EmbeddedNodeArgs) -> anyhow::Result<()> {
-    let mut guard = config.guard.clone();
-    if node.embed_lock_node.is_some() {
-        // The instance gets the URLs of the members later. The check only needs to know that there are some.
-        guard.cluster = service_kit::args::defaults();
-    }
-    guard.check(&config.service.database_url)
 }
 
 /// Runs all services until `shutdown` is cancelled. The ports of the `named` flags are binding.

@@ -37,12 +37,7 @@ impl EmbeddedMember {
         // The member must not upgrade its data if the service is going to refuse its database.
         Db::check(&service.database_url, migrations).await?;
         config.hosts = service.hosts.clone();
-        if cluster.lock_urls.iter().all(|url| url.trim().is_empty()) {
-            cluster.lock_urls = config.members.iter().map(Member::client_url).collect();
-        }
-        if cluster.lock_token.is_none() {
-            cluster.lock_token.clone_from(&config.client_token);
-        }
+        cluster.fill_in(config.members.iter().map(Member::client_url).collect(), config.client_token.clone());
         let (thread, host) = (OwnThread::start("lock-node")?, service.instance.clone());
         let node = thread.runtime.spawn(async move { HostedNode::start_in(&host, config, &shutdown).await });
         Ok(Some(Self { node: node.await??, _thread: thread }))

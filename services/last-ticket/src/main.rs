@@ -1,6 +1,7 @@
 //! The program `last-ticket`: the whole shop in one process, one of its services, or a lab of the workshop.
 
 mod cli;
+mod service;
 mod welcome;
 
 use std::process::ExitCode;
@@ -10,7 +11,7 @@ use clap::CommandFactory as _;
 use cli::Command;
 use kit_output::{Output, errln};
 use last_ticket::lab;
-use service_kit::{limits, shutdown, telemetry, traces};
+use service_kit::{limits, telemetry, traces};
 
 /// The threads of a purchase free each other's memory. With glibc's allocator, that takes a fifth of the time of a burst.
 #[global_allocator]
@@ -23,7 +24,7 @@ fn main() -> ExitCode {
         Err(error) => return output.finish(kit_output::usage(&error, 2), 1),
     };
     let failed = match args.command {
-        Some(Command::Lab(_)) => lab::COULD_NOT_RUN,
+        Some(Command::Lab(_) | Command::Workshop(_)) => lab::COULD_NOT_RUN,
         Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
         _ => 1,
     };
@@ -49,18 +50,19 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
     match args.command {
         Some(Command::Service(_)) => telemetry::init(&args.telemetry),
         // A lab causes errors on purpose, and prints their effect.
-        Some(Command::Lab(_)) if std::env::var_os("RUST_LOG").is_none() => {}
+        Some(Command::Lab(_) | Command::Workshop(_)) if std::env::var_os("RUST_LOG").is_none() => {}
         _ => telemetry::init_quiet(&args.telemetry),
     }
     limits::raise_nofile();
     match args.command {
+        Some(Command::Workshop(args)) => return Ok(lab::workshop(args).await),
         Some(Command::Lab(args)) => return Ok(lab::run(args).await),
         Some(Command::Exercise(args)) => return Ok(exercises::run(args).await),
-        Some(Command::Service(service)) => service.run(shutdown::on_signal()?).await?,
+        Some(Command::Service(service)) => service.run(args.stop.on_signal()?).await?,
         Some(Command::Completions { shell }) => {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
-        None => cli::run_all(args.shop, &args.named, shutdown::on_signal()?).await?,
+        None => cli::run_all(args.shop, &args.named, args.stop.on_signal()?).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

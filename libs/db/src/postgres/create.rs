@@ -3,7 +3,7 @@
 use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
 
-use super::{code_of, hosts::Hosts, names};
+use super::{code_of, hosts::Hosts, names, spelling};
 
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const DUPLICATE_DATABASE: &str = "42P04";
@@ -56,7 +56,8 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
 /// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each role use it.
 async fn connect_to_another(hosts: &Hosts) -> anyhow::Result<(PgConnection, &str)> {
     let (name, mut causes) = (hosts.database(), Vec::new());
-    let others: Vec<_> = ["postgres"].into_iter().chain(names::prefixes(name)).chain(["template1"]).collect();
+    let others: Vec<_> =
+        ["postgres"].into_iter().chain(spelling::prefixes(name)).chain(["template1"]).collect();
     for other in others {
         // `create database` waits for other sessions that use its template.
         let admin = hosts.with(|options| options.database(other).options([("lock_timeout", "60s")]));

@@ -48,10 +48,10 @@ pub(super) struct Hosts {
 
 /// Why each host cannot be used, in the order of the URL.
 #[derive(Debug)]
-pub(super) struct NotConnected(Vec<Cause>);
+pub(super) struct NotConnected(pub(super) Vec<Cause>);
 
 #[derive(Debug)]
-enum Cause {
+pub(super) enum Cause {
     Failed(sqlx::Error),
     NoAnswer(Duration),
     ReadOnly,

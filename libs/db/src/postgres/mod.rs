@@ -14,7 +14,9 @@ mod names;
 mod parameters;
 mod password_file;
 mod settings;
+mod spelling;
 mod tls;
+mod wait;
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ use anyhow::Context as _;
 use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
 
-pub(crate) use self::agreement::AdvisoryLocks;
+pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
 use self::{hosts::Hosts, parameters::Parameters};
 use crate::{
     errors::{READ_ONLY, cannot_write},

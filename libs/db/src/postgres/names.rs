@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail};
 use sqlx::{Connection as _, PgConnection};
 
 use super::hosts::Hosts;
+use super::spelling::clean;
 
 /// Returns the hosts with the database that `url` means: the one with the clean name, unless the other one exists.
 pub(super) async fn resolve(hosts: Hosts, url: &str) -> anyhow::Result<Hosts> {
@@ -48,18 +49,6 @@ pub(super) async fn ensure_is_new(connection: &mut PgConnection, name: &str) -> 
         );
     }
     Ok(())
-}
-
-/// Returns the names that may have been in the shop's URL: `my_shop` and `my` for `my_shop_billing`.
-pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {
-    name.rmatch_indices('_').map(|(at, _)| &name[..at]).filter(|prefix| !prefix.is_empty())
-}
-
-/// Removes slashes and spaces around a name, and between a prefix and its underscore.
-pub(super) fn clean(name: &str) -> String {
-    let is_stray = |c: char| c == '/' || c.is_whitespace();
-    let parts = name.split('_').filter(|part| part.is_empty() || !part.chars().all(is_stray));
-    parts.map(|part| part.trim_matches(is_stray)).collect::<Vec<_>>().join("_")
 }
 
 pub(super) fn quoted(name: &str) -> String {

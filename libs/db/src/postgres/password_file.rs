@@ -2,9 +2,9 @@
 //!
 //! The driver reads this file, too, but looks for the wrong host if the host is a socket folder or has a `hostaddr`.
 
-use std::{env, fs, iter::once, os::unix::fs::PermissionsExt as _, path::PathBuf};
+use std::{env, fs, iter::once, os::unix::fs::MetadataExt as _, path::PathBuf};
 
-use super::names;
+use super::spelling;
 
 /// What a line of the file must match.
 pub(super) struct Login<'a> {
@@ -20,8 +20,8 @@ impl Login<'_> {
     /// has its own.
     pub(super) fn password(&self, file: Option<&str>) -> Option<String> {
         let lines: Vec<_> = read(file)?.lines().filter(|line| !line.starts_with('#')).map(fields).collect();
-        let (port, clean) = (self.port.to_string(), names::clean(self.database));
-        for database in once(self.database).chain(once(clean.as_str())).chain(names::prefixes(&clean)) {
+        let (port, clean) = (self.port.to_string(), spelling::clean(self.database));
+        for database in once(self.database).chain(once(clean.as_str())).chain(spelling::prefixes(&clean)) {
             for host in self.hosts {
                 let wanted = [*host, port.as_str(), database, self.user];
                 let matches = |line: &&Vec<String>| {
@@ -39,13 +39,21 @@ impl Login<'_> {
 fn read(file: Option<&str>) -> Option<String> {
     let file = file.map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".pgpass")))?;
     let metadata = fs::metadata(&file).ok().filter(fs::Metadata::is_file)?;
-    if metadata.permissions().mode() & 0o077 != 0 {
+    if !is_private(metadata.uid(), metadata.mode()) {
         tracing::warn!(
-            "the password file is ignored, because other users have access to it; run chmod 600 on it"
+            "the password file is ignored, because other users have access to it; run chmod 600 on it, \
+             or in Kubernetes mount it with defaultMode 0440"
         );
         return None;
     }
     Some(String::from_utf8_lossy(&fs::read(file).ok()?).into_owned())
+}
+
+/// Whether only the owner has access. Unlike in psql, a file of root may also be readable by its
+/// group, because that is how Kubernetes gives a secret to a pod that does not run as root.
+fn is_private(owner: u32, mode: u32) -> bool {
+    let forbidden = if owner == 0 { 0o037 } else { 0o077 };
+    mode & forbidden == 0
 }
 
 /// Splits a line at its colons. A backslash makes the next character an ordinary one.
@@ -60,4 +68,15 @@ fn fields(line: &str) -> Vec<String> {
     }
     fields.push(field);
     fields
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_private;
+
+    #[test]
+    fn only_a_file_of_root_may_be_readable_by_its_group() {
+        assert!(is_private(1000, 0o600) && is_private(0, 0o440));
+        assert!(!is_private(1000, 0o640) && !is_private(0, 0o660) && !is_private(0, 0o644));
+    }
 }

@@ -38,6 +38,8 @@ async fn a_url_can_require_tls() {
     Db::connect(&format!("{url}&{foreign}"), MIGRATIONS).await.unwrap();
     let refusal = refusal(&format!("{plain}?sslmode=verify-ca&{foreign}")).await;
     assert!(refusal.contains("certificate"), "{refusal}");
+    let waited = Db::wait_for_server(&format!("{plain}?sslmode=verify-ca&{foreign}"), SOON).await;
+    waited.expect("a refused certificate is no reason to wait");
 
     let root = format!("{}/server.crt", ask(&admin, "show data_directory").await);
     let own = other.path().join("own");

@@ -91,7 +91,7 @@ async fn an_instance_without_the_token_says_503_and_sells_by_what_needs_no_clust
         let stranger_door = boxoffice::start(stranger_door, shutdown.clone()).await.unwrap();
         let told = testkit::eventually(SOON, "a front door that is refused to say so", async || {
             let ready = send(door.request_on(port(&stranger_door), Method::GET, "/readyz")).await;
-            let why = ready.body["checks"]["shop"]["detail"].as_str().unwrap_or_default();
+            let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)
         })
         .await;

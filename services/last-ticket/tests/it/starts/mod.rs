@@ -2,8 +2,11 @@
 
 mod databases;
 mod folders;
+mod pods;
 mod ports;
 mod strategies;
+mod variables;
+mod waiting;
 
 use std::time::Duration;
 

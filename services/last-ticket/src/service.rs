@@ -1,0 +1,215 @@
+//! The commands that run one instance of one service, such as `last-ticket inventory`.
+//!
+//! An instance waits for its database, starts its member of the lock cluster if it hosts one, and
+//! then starts the service. The member stops last, because the service needs locks until it ends.
+
+use std::time::Duration;
+
+use clap::builder::{ArgPredicate, NonEmptyStringValueParser};
+use kit_output::announce;
+use last_ticket::EmbeddedMember;
+use lock_node::cli::EmbeddedNodeArgs;
+use service_db::{Db, Migrations};
+use service_kit::args::{OrDefault, ms};
+use service_kit::{LockArgs, ServiceArgs, input};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::welcome::{Invitation, random_secret};
+
+/// One instance of one service.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Service {
+    /// Start inventory: events, holds and tickets
+    Inventory(Box<Hosting<inventory::Config>>),
+    /// Start billing: authorizes, captures, voids and refunds payments
+    Billing(Box<Hosting<billing::Config>>),
+    /// Start checkout: buys tickets with the help of inventory and billing
+    Checkout(Box<Hosting<checkout::Config>>),
+    /// Start the card gateway: simulates the company that charges cards
+    Gateway(Box<Gateway>),
+    /// Start the front door: the page, the public API, the audit and the rounds
+    Boxoffice(Box<FrontDoor>),
+}
+
+/// The flags of a card gateway in its own process.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Gateway {
+    #[command(flatten)]
+    config: card_gateway::Config,
+
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+/// The flags of a front door in its own process.
+#[derive(Debug, clap::Args)]
+pub(crate) struct FrontDoor {
+    #[command(flatten)]
+    config: boxoffice::Config,
+
+    /// Address at which browsers reach this front door, outside its container or proxy. With it, the front door waits until
+    /// the shop can sell, then prints the presenter's link [default: none]
+    #[arg(long, env = "PUBLIC_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
+    public_url: Option<String>,
+}
+
+/// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("lock_urls", |arg| arg.default_value_if("embed_lock_node", ArgPredicate::IsPresent, None::<&str>)))]
+pub(crate) struct Hosting<C: clap::Args> {
+    #[command(flatten)]
+    pub(crate) config: C,
+
+    #[command(flatten)]
+    wait: WaitArgs,
+
+    #[command(
+        flatten,
+        next_help_heading = "Embedded lock node (its members are the default of --lock-urls)"
+    )]
+    member: HostArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct WaitArgs {
+    /// How long the start waits for a PostgreSQL server that is not running yet, at most 1h. A number means milliseconds
+    #[arg(
+        long = "database-wait-ms",
+        env = "DATABASE_WAIT_MS",
+        value_name = "TIME",
+        default_value = "2m",
+        value_parser = OrDefault(ms(0..=3_600_000))
+    )]
+    database_wait: Duration,
+}
+
+#[derive(Debug, clap::Args)]
+struct HostArgs {
+    #[command(flatten)]
+    node: EmbeddedNodeArgs,
+
+    /// Host the member only if --instance is this name. All replicas of a service can then have the same flags, as the pods
+    /// of a StatefulSet do [default: whatever the name is]
+    #[arg(
+        long,
+        env = "EMBED_LOCK_NODE_IN",
+        value_name = "INSTANCE",
+        value_parser = NonEmptyStringValueParser::new(),
+        // With the default name, each replica could take itself for the host.
+        requires_all = ["embed_lock_node", "instance"]
+    )]
+    embed_lock_node_in: Option<String>,
+}
+
+impl Service {
+    /// Runs the service until `shutdown` is cancelled. Prints `ready http://<address>` when it listens.
+    ///
+    /// # Errors
+    /// The service cannot start, or a part of it failed.
+    pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        if let Self::Inventory(args) = &self {
+            check_strategy(&args.config, &args.member.node)?;
+        }
+        match shutdown.run_until_cancelled(self.wait_for_database()).await {
+            Some(Ok(())) => self.serve(shutdown).await,
+            Some(Err(error)) => Err(error),
+            None => Ok(()),
+        }
+    }
+
+    async fn wait_for_database(&self) -> anyhow::Result<()> {
+        let (service, wait) = match self {
+            Self::Inventory(args) => (&args.config.service, &args.wait),
+            Self::Billing(args) => (&args.config.service, &args.wait),
+            Self::Checkout(args) => (&args.config.service, &args.wait),
+            Self::Gateway(args) => (&args.config.service, &args.wait),
+            Self::Boxoffice(_) => return Ok(()),
+        };
+        Db::wait_for_server(&service.database_url, wait.database_wait).await
+    }
+
+    async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        let stop = shutdown.clone();
+        let mut invitation = None;
+        let (member, start) = match self {
+            Self::Inventory(args) => {
+                let Hosting { mut config, member, .. } = *args;
+                let (service, cluster) = (&config.service, &mut config.guard.cluster);
+                let member = member.start(service, inventory::MIGRATIONS, cluster, shutdown);
+                (member.await?, inventory::start(config, stop))
+            }
+            Self::Billing(args) => {
+                let Hosting { mut config, member, .. } = *args;
+                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let member = member.start(service, billing::MIGRATIONS, cluster, shutdown);
+                (member.await?, billing::start(config, stop))
+            }
+            Self::Checkout(args) => {
+                let Hosting { mut config, member, .. } = *args;
+                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let member = member.start(service, checkout::MIGRATIONS, cluster, shutdown);
+                (member.await?, checkout::start(config, stop))
+            }
+            Self::Gateway(args) => (None, card_gateway::start(args.config, stop)),
+            Self::Boxoffice(args) => {
+                let FrontDoor { mut config, public_url } = *args;
+                invitation = public_url.map(|url| Invitation::to(url, &mut config)).transpose()?;
+                let token = &mut config.presenter.presenter_token;
+                // Others in the network can reach this address. Without a token they could create events.
+                if token.is_none() && !config.listen.ip().is_loopback() {
+                    announce!("presenter's token {}", token.insert(random_secret()).expose());
+                }
+                (None, boxoffice::start(config, stop))
+            }
+        };
+        let served = match (start.await, invitation) {
+            (Ok(running), Some(invitation)) => {
+                let _printing =
+                    AbortOnDropHandle::new(tokio::spawn(invitation.print_when_ready(running.addr)));
+                running.join().await
+            }
+            (Ok(running), None) => {
+                announce!("ready http://{}", running.addr);
+                running.join().await
+            }
+            (Err(error), _) => Err(error),
+        };
+        if let Some(member) = member {
+            member.stop().await?;
+        }
+        served
+    }
+}
+
+impl HostArgs {
+    /// Starts the member if this instance hosts it. Other replicas only become clients of the members.
+    async fn start(
+        self,
+        service: &ServiceArgs,
+        migrations: Migrations,
+        cluster: &mut LockArgs,
+        shutdown: CancellationToken,
+    ) -> anyhow::Result<Option<EmbeddedMember>> {
+        let Some(host) = self.embed_lock_node_in.filter(|host| *host != service.instance) else {
+            return EmbeddedMember::start(self.node, service, migrations, cluster, shutdown).await;
+        };
+        tracing::info!(
+            instance = service.instance,
+            host,
+            "another instance hosts the member of the lock cluster"
+        );
+        cluster.fill_in(self.node.client_urls(), self.node.client_token()?);
+        Ok(None)
+    }
+}
+
+/// Refuses a strategy that this instance of inventory cannot serve, before it or its lock node creates data.
+fn check_strategy(config: &inventory::Config, node: &EmbeddedNodeArgs) -> anyhow::Result<()> {
+    let mut guard = config.guard.clone();
+    if node.embed_lock_node.is_some() {
+        // The instance gets the URLs of the members later. The check only needs to know that there are some.
+        guard.cluster = service_kit::args::defaults();
+    }
+    guard.check(&config.service.database_url)
+}

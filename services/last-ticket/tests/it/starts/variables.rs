@@ -1,0 +1,64 @@
+//! A command is not stopped by variables that are meant for another one.
+
+use testkit::{Program, binary};
+use tokio::process::Command;
+
+use super::refusal;
+use crate::support::program::READY_WITHIN;
+
+/// What Kubernetes sets for Services with these names.
+fn service_links() -> Vec<(String, &'static str)> {
+    let names =
+        "GATEWAY INVENTORY BILLING CHECKOUT BOXOFFICE LOCK LOCK_NODE LOCK_CLIENT LOCKCTL LOADTEST REDIS PG";
+    let links = [
+        ("PORT", "tcp://127.0.0.1:80"),
+        ("PORT_80_TCP", "tcp://127.0.0.1:80"),
+        ("PORT_80_TCP_ADDR", "127.0.0.1"),
+        ("SERVICE_HOST", "127.0.0.1"),
+        ("SERVICE_PORT", "80"),
+    ];
+    names
+        .split(' ')
+        .flat_map(|name| links.map(|(suffix, value)| (format!("{name}_{suffix}"), value)))
+        .collect()
+}
+
+fn command(line: &str) -> Command {
+    let mut words = line.split(' ');
+    let mut command = Command::new(binary(words.next().unwrap()));
+    command.args(words).envs(service_links());
+    command
+}
+
+#[tokio::test]
+async fn a_subcommand_ignores_the_variables_of_the_main_command() {
+    let foreign =
+        ["PORT", "CHECKOUT_PORTS", "STRATEGY", "SESSION_TTL_MS", "LOCK_NODE_ID"].map(|name| (name, "?"));
+    let dir = tempfile::tempdir().unwrap();
+    for line in [
+        "last-ticket lab",
+        "last-ticket exercise",
+        "last-ticket completions fish",
+        "lock-node completions fish",
+        "lockctl completions fish",
+        "loadtest completions fish",
+    ] {
+        let run = command(line).envs(foreign).current_dir(&dir).output().await.unwrap();
+        assert!(run.status.success(), "{line}: {run:?}");
+    }
+
+    let mut gateway = command("last-ticket gateway --listen 127.0.0.1:0");
+    gateway.envs(foreign).env("PRESENTER_TOKEN_FILE", "not-mounted").current_dir(&dir);
+    Program::spawn("gateway", gateway).unwrap().ready(READY_WITHIN).await;
+}
+
+#[tokio::test]
+async fn the_whole_shop_ignores_a_service_link_but_not_a_mistyped_port() {
+    // This strategy is refused right after the settings are read.
+    let mut shop = command("last-ticket --strategy row");
+    let why = refusal(&mut shop).await;
+    assert!(why.contains("PostgreSQL"), "{why}");
+
+    let run = shop.env("GATEWAY_PORT", "84o1").output().await.unwrap();
+    assert!(String::from_utf8_lossy(&run.stderr).contains("--gateway-port"), "{run:?}");
+}
