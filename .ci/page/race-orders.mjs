@@ -8,7 +8,7 @@ const RUST = ["services/inventory/src/store/section.rs", "libs/guard/src/fence.r
 const statement = (name) => new RegExp(`const ${name}: &str = "([^"]+)"`).exec(RUST)[1];
 const STATEMENTS = {
   "sell-twice": { "none": "PLAIN", "raft-unfenced": "PLAIN", "raft": "FENCED", "database": "CONDITIONAL" },
-  "pay-twice": { "none": "CLAIM_UNCHECKED", "raft-unfenced": "CLAIM_UNCHECKED", "raft": "CLAIM_FENCED", "database": "CLAIM_IF_FREE" },
+  "pay-twice": { "none": "WRITE_UNCHECKED", "raft-unfenced": "WRITE_UNCHECKED", "raft": "WRITE_FENCED", "database": "WRITE_IF_FREE" },
 };
 
 /** Returns each moment of each order, under each challenge and protection. */

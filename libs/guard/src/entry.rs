@@ -1,12 +1,16 @@
 //! [`Entry`]: a request that is inside a critical section, and what its write has to check.
+//!
+//! A section gets its entry from `guards.rs`. It reads, calls [`Entry::between_read_and_write`],
+//! writes under [`Entry::rule`], and calls [`Entry::after_write`]. Dropping the entry ends the lock.
+//!
+//! A lock service takes the lock away from a holder that is paused for too long. So each grant has a
+//! *fencing token*, a number that grows. With it, the database can refuse the old holder's write.
+//! `experiments.rs` has the methods that cause such a pause on purpose.
 
 use std::time::{Duration, Instant};
 
 use service_db::Tx;
-use service_kit::Problem;
-use service_kit::faults::Hit;
-use ticketing_types::stepping::{Report, Step};
-use ticketing_types::{CallContext, Strategy};
+use ticketing_types::Strategy;
 use tokio::runtime::Handle;
 
 use crate::GuardError;
@@ -27,13 +31,24 @@ pub struct Entry {
     pub(crate) strategy: Strategy,
     /// The name of the strategy in metrics.
     pub(crate) label: &'static str,
-    /// Up to which age the lock may be passed on.
+    /// For how long after its grant the lock may go directly to the next request of this instance.
     pub(crate) pass_on: Duration,
     pub(crate) has_left: bool,
     pub(crate) costs: Costs,
-    pub(crate) turn: Option<Turn>,
-    pub(crate) transaction: Option<LockedTransaction>,
-    pub(crate) _mutexes: Vec<Front<()>>,
+    pub(crate) held: Held,
+}
+
+/// The lock that a request holds.
+#[derive(Debug)]
+pub(crate) enum Held {
+    /// The strategy takes no lock, or the lock is already released.
+    Nothing,
+    /// Mutexes of this process. Dropping the guards unlocks them.
+    Mutexes { _guards: Vec<Front<()>> },
+    /// This request's turn with a lock of the lock cluster, Redis, etcd or Consul.
+    Turn(Turn),
+    /// Locks of PostgreSQL, which end with their transaction.
+    Transaction(Box<LockedTransaction>),
 }
 
 /// What the write at the end of a section has to check.
@@ -41,7 +56,8 @@ pub struct Entry {
 pub enum WriteRule {
     /// Nothing. The write is what the section has computed from its read.
     Plain,
-    /// The row has no newer fencing token than this one. A row with a version also has the version that was read.
+    /// The row has no newer fencing token than this one. A row with a version also has the version
+    /// that was read.
     Fenced(u64),
     /// The row has the version that was read. If not, read again.
     CompareVersion,
@@ -65,20 +81,12 @@ impl Entry {
         self.entered.elapsed()
     }
 
-    /// Must be called between the section's read and its write. `raft-early` releases its lock here.
+    /// Marks the moment between the read and the write; [`Entry::between_read_and_write`] calls it.
+    /// The strategy `raft-early` shows a common mistake: it releases its lock here.
     pub fn before_write(&mut self) {
         if raft_early::releases_before_the_write(self.strategy) {
             self.leave();
         }
-    }
-
-    /// Passes the fault point between the section's read and its write. `pause` also stops the keep-alive of the lock.
-    pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
-        self.before_write();
-        let (mut paused, turn) = (None, self.turn.as_ref());
-        point.on_pause(|| paused = turn.map(Turn::pause)).hit().await?;
-        drop(paused);
-        Ok(())
     }
 
     /// Must be called after the section's write. Counts it if the check of its [`WriteRule`] has refused it.
@@ -86,39 +94,55 @@ impl Entry {
         self.costs.write(self.label, was_refused);
     }
 
-    /// Waits behind a step of the section, if the presenter runs this request step by step.
-    pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
-        self.breakpoint_with(context, step, None).await;
-    }
-
-    /// [`Entry::breakpoint`] behind a read or a write, with the statement of the section's write.
-    pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
-        if let Some(request) = &context.fault.controlled {
-            let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
-            let turn = self.turn.as_ref();
-            // Boxed, so that the future of an ordinary request does not grow.
-            Box::pin(request.wait_at(step.breakpoint(), report, || turn.map(Turn::pause))).await;
-        }
-    }
-
-    /// Takes the newest fencing token of the database. Returns whether that will refuse this holder's write. The next lock of
-    /// this instance then has a higher token, even if the lock cluster has lost its data and counts from the beginning.
+    /// Compares this holder's token with the `newest` one in the database. Returns `true` if this
+    /// holder's is older, so that its write will be refused.
+    ///
+    /// In that case, this instance asks for a token above `newest` with its next lock. Otherwise a lock
+    /// cluster that has lost its data, and counts from the beginning, would grant only useless tokens.
     pub fn learn_token(&mut self, newest: i64) -> bool {
         let is_stale = self.rule.fencing_token().is_some_and(|token| token < newest);
-        if is_stale && let Some(turn) = &self.turn {
+        if is_stale && let Some(turn) = self.held.turn() {
             turn.raise_token_floor(newest.cast_unsigned());
             self.pass_on = Duration::ZERO;
         }
         is_stale
     }
 
-    /// Releases the lock in the background, once.
+    /// Returns a number that is higher for each later holder of the lock, if the strategy has one.
+    pub fn fencing_token(&self) -> Option<u64> {
+        self.held.fencing_token()
+    }
+
+    /// Whether another request may hold the lock by now.
+    pub fn is_lost(&self) -> bool {
+        self.held.turn().is_some_and(|turn| turn.lock.is_lost())
+    }
+
+    /// Returns the transaction that contains the locks of `row` and `advisory`. The section must
+    /// read and write in it. After a refused write this waits for the locks again.
+    pub async fn transaction(&mut self) -> Result<Option<Tx>, GuardError> {
+        match &mut self.held {
+            Held::Transaction(transaction) => transaction.take().await.map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Ends the section and releases its lock. A second call does nothing.
     fn leave(&mut self) {
-        if std::mem::replace(&mut self.has_left, true) {
+        if self.has_left {
             return;
         }
+        self.has_left = true;
         self.costs.section(self.label, self.waited, self.inside());
-        let Some(releasing) = self.turn.take().and_then(|turn| turn.end(self.pass_on)) else { return };
+        // The other kinds of locks are released by being dropped.
+        if let Held::Turn(turn) = std::mem::replace(&mut self.held, Held::Nothing) {
+            self.end_turn(turn);
+        }
+    }
+
+    /// Passes the lock to the next request of this instance, or releases it in the background.
+    fn end_turn(&self, turn: Turn) {
+        let Some(releasing) = turn.end(self.pass_on) else { return };
         let (costs, strategy, begun) = (self.costs.clone(), self.label, Instant::now());
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(async move {
@@ -127,34 +151,28 @@ impl Entry {
             });
         }
     }
-
-    /// Returns a number that is higher for each later holder of the lock, if the strategy has one.
-    pub fn fencing_token(&self) -> Option<u64> {
-        self.turn.as_ref()?.lock.fencing_token()
-    }
-
-    /// Whether another request may hold the lock by now.
-    pub fn is_lost(&self) -> bool {
-        self.turn.as_ref().is_some_and(|turn| turn.lock.is_lost())
-    }
-
-    /// Stops the keep-alive of the lock until the result is dropped. To the lock service this looks like a process that is paused.
-    pub fn pause_keep_alive(&self) -> Option<Box<dyn Send>> {
-        self.turn.as_ref().map(Turn::pause)
-    }
-
-    /// Returns the transaction that contains the locks of `row` and `advisory`. The section must read and write in it. After a
-    /// refused write this waits for the locks again.
-    pub async fn transaction(&mut self) -> Result<Option<Tx>, GuardError> {
-        match &mut self.transaction {
-            Some(transaction) => transaction.take().await.map(Some),
-            None => Ok(None),
-        }
-    }
 }
 
 impl Drop for Entry {
     fn drop(&mut self) {
         self.leave();
+    }
+}
+
+impl Held {
+    pub(crate) fn turn(&self) -> Option<&Turn> {
+        match self {
+            Self::Turn(turn) => Some(turn),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn fencing_token(&self) -> Option<u64> {
+        self.turn()?.lock.fencing_token()
+    }
+
+    /// Whether the lock came from a lock service, and not from the request before.
+    pub(crate) fn is_new_grant(&self) -> bool {
+        self.turn().is_some_and(|turn| !turn.was_passed_on)
     }
 }

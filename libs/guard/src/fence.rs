@@ -1,47 +1,58 @@
-//! The read and the write with which checkout and billing create something once: a purchase per key, a payment per id.
+//! The read and the write with which checkout and billing create something once: a purchase per
+//! key, a payment per id.
 //!
-//! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row yet, so both services
-//! have a table `fence(name, token, owner)`. `token` is the highest fencing token that has read the name, and `owner` is
-//! what was created under the name.
+//! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row
+//! yet, so both services have a table `fence(name, token, owner)`. `token` is the highest fencing
+//! token that has read the name, and `owner` is what was created under the name.
 //!
-//! A holder [`read`]s the owner and stores its token in the same statement. From then on, the [`claim`] of each earlier
-//! holder is refused. So a paused holder either has written before that read, and the new holder sees it, or never writes.
-//! Decision 0024 has the alternatives.
+//! A holder [`read`]s the owner and stores its token in the same statement. From then on, the
+//! [`write()`] of each earlier holder is refused. So a paused holder either has written before that
+//! read, and the new holder sees it, or never writes. Decision 0024 has the alternatives.
 //!
-//! A row without an owner can be deleted at any time. A holder that has read it then finds its token gone, and reads again.
+//! A row without an owner can be deleted at any time. A holder that has read it then finds its
+//! token gone, and reads again.
 
 use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
 
 use crate::{Entry, WriteRule};
 
-/// Has its own commit. If the token were stored only with the claim, a paused holder could write between the read and the
-/// claim of its successor, and both would charge.
+/// The read, which also stores the token and commits it. If the token were stored only with the
+/// write, a paused holder could write between the read and the write of its successor, and both
+/// would charge.
 const RAISE_AND_READ: &str = "
     insert into fence (name, token) values ($1, $2)
     on conflict (name) do update set token = case when $2 > fence.token then $2 else fence.token end
     returning token, owner";
 
-/// `raft`: no later holder has read the name, so what this holder has read is still true. It does not look at the owner:
-/// the lock is what keeps two requests apart.
-const CLAIM_FENCED: &str = "
+/// `raft`: no later holder has read the name, so what this holder has read is still true. It does
+/// not look at the owner: the lock is what keeps two requests apart.
+const WRITE_FENCED: &str = "
     update fence set owner = $owner
     where name = $name and token = $token";
 
 /// `none`, `process`, `raft-unfenced`: trusts the read, and checks nothing.
-const CLAIM_UNCHECKED: &str = "
+const WRITE_UNCHECKED: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner";
 
-/// `unique`: the database decides, without a lock and without a read. It sets the token to 0, which no grant has. So
-/// [`CLAIM_FENCED`] then refuses a `raft` request that has read "no owner" before.
-const CLAIM_IF_FREE: &str = "
+/// `unique`: the database decides, without a lock and without a read. It sets the token to 0, which
+/// no grant has. So [`WRITE_FENCED`] then refuses a `raft` request that has read "no owner" before.
+const WRITE_IF_FREE: &str = "
     insert into fence (name, token, owner) values ($name, 0, $owner)
     on conflict (name) do update set owner = $owner, token = 0
     where fence.owner is null";
 
+/// The result of [`write()`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Write {
+    Saved,
+    /// Nothing was written: this request has lost its lock, or another request was first.
+    Refused,
+}
+
 /// Returns the id of what was created under `name`, and refuses all later writes of earlier lock holders.
 ///
-/// `unique` needs no read and gets `None`: its claim finds out.
+/// `unique` needs no read and gets `None`: its write finds out.
 pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {
     if entry.rule == WriteRule::Conditional {
         return Ok(None);
@@ -50,28 +61,31 @@ pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option
     let (newest, owner): (i64, Option<String>) =
         with_writer!(db, c => sqlx::query_as(RAISE_AND_READ).bind(name).bind(token).fetch_one(c).await)?;
     if owner.is_none() {
+        // If the stored token is higher, the write will be refused. The next lock must get a higher one.
         entry.learn_token(newest);
     }
     Ok(owner)
 }
 
-/// Makes `owner` the owner of `name` and inserts its row, in one transaction. Returns `false` if `rule` refuses that.
-pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<bool> {
-    ConditionalWrite::new(claim_statement(rule))
+/// Makes `owner` the owner of `name` and inserts its row, in one transaction. `rule` says what is
+/// checked first.
+pub async fn write(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<Write> {
+    let has_changed = ConditionalWrite::new(write_statement(rule))
         .bind("name", name)
         .bind("owner", owner)
         .bind("token", rule.fencing_token())
         .then_insert([row])
         .commit(db)
-        .await
+        .await?;
+    Ok(if has_changed { Write::Saved } else { Write::Refused })
 }
 
-/// Returns the statement with which [`claim`] decides.
-pub fn claim_statement(rule: WriteRule) -> &'static str {
+/// Returns the statement with which [`write()`] decides.
+pub fn write_statement(rule: WriteRule) -> &'static str {
     match rule {
-        WriteRule::Fenced(_) => CLAIM_FENCED,
-        WriteRule::Plain => CLAIM_UNCHECKED,
-        WriteRule::Conditional | WriteRule::CompareVersion => CLAIM_IF_FREE,
+        WriteRule::Fenced(_) => WRITE_FENCED,
+        WriteRule::Plain => WRITE_UNCHECKED,
+        WriteRule::Conditional | WriteRule::CompareVersion => WRITE_IF_FREE,
     }
 }
 
@@ -90,10 +104,19 @@ pub async fn delete_unused(db: &Db, name: &str) {
     }
 }
 
-/// Deletes the rows without an owner that a crash has left. Only for the start of an instance, because it reads the whole table.
+/// Deletes the rows without an owner that a crash has left. Only for the start of an instance,
+/// because it reads the whole table.
 pub async fn delete_all_unused(db: Db) {
     const SQL: &str = "delete from fence where owner is null";
     if let Err(error) = with_writer!(db, c => sqlx::query(SQL).execute(c).await.map(drop)) {
         tracing::warn!(%error, "the unused rows of the fence stay until the next start");
     }
 }
+
+/// The earlier form of [`write()`]. Returns whether the row was saved.
+pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<bool> {
+    Ok(write(db, name, rule, owner, row).await? == Write::Saved)
+}
+
+/// The earlier name of [`write_statement`].
+pub use self::write_statement as claim_statement;

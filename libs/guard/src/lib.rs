@@ -30,20 +30,22 @@
 
 mod admission;
 mod args;
-mod client;
+mod connection;
 mod cost;
 mod default_strategy;
 mod entry;
 mod error;
+mod experiments;
 pub mod fence;
 mod guards;
 mod passing;
 mod queue;
 mod strategy;
+mod wait_times;
 
 pub use admission::ShopRun;
 pub use args::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
-pub use client::Client;
+pub use connection::ClientConnection;
 pub use default_strategy::ServerProbe;
 pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
@@ -51,3 +53,6 @@ pub use guards::Guards;
 pub use lock_client::ClientConfig;
 pub use queue::Mutexes;
 pub use service_kit::{Attempts, pause_after};
+
+/// The earlier name of [`ClientConnection`].
+pub use connection::ClientConnection as Client;

@@ -177,7 +177,7 @@ impl OwnServer {
 
 impl Drop for OwnServer {
     fn drop(&mut self) {
-        drop(self.input.get_mut().expect("no test panics in here").take()); // closes the pipe, so that the shell stops the server
+        drop(self.input.get_mut().take()); // closes the pipe, so that the shell stops the server
         let _ = self.watcher.wait();
     }
 }

@@ -46,6 +46,11 @@ pub struct CallContext {
 }
 
 impl CallContext {
+    /// Whether the presenter runs this request step by step, so that it waits at breakpoints.
+    pub fn is_step_by_step(&self) -> bool {
+        self.fault.controlled.is_some()
+    }
+
     /// A context with a strategy.
     pub fn with_strategy(strategy: Strategy) -> Self {
         Self { strategy: Some(strategy), ..Self::default() }

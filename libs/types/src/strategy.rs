@@ -101,8 +101,8 @@ names!(
 impl Strategy {
     /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was "not
     /// reproduced", not "passed". `raft-unfenced` and `redis` are right until a holder is paused.
-    pub fn promises(self) -> bool {
-        // Without a default: any buyer may choose a strategy that promises, and the page shows it as safe.
+    pub fn never_oversells(self) -> bool {
+        // Without a default: any buyer may choose such a strategy, and the page shows it as safe.
         match self {
             Self::None | Self::Process | Self::RaftUnfenced | Self::RaftEarly | Self::Redis => false,
             Self::Raft
@@ -114,6 +114,16 @@ impl Strategy {
             | Self::Etcd
             | Self::Consul => true,
         }
+    }
+
+    /// The earlier name of [`Strategy::never_oversells`].
+    pub fn promises(self) -> bool {
+        self.never_oversells()
+    }
+
+    /// Whether a request waits for a lock before it reads the stock.
+    pub fn takes_lock(self) -> bool {
+        !matches!(self, Self::None | Self::Atomic | Self::Optimistic)
     }
 
     /// Returns a few English words that explain the strategy. The menus of the page show them behind its name.
@@ -147,7 +157,7 @@ impl Strategy {
 
     /// Whether [`Strategy::default_charge_strategy`] allows only one purchase per key and one payment per id.
     pub fn has_unique_index(self) -> bool {
-        self.default_charge_strategy().promises()
+        self.default_charge_strategy().never_charges_twice()
     }
 
     /// Returns how payment keys are made if the request does not say. It is the same for all strategies, so that a
@@ -175,8 +185,14 @@ names!(
 
 impl ChargeStrategy {
     /// Whether this strategy promises one purchase per key and one payment per id, also if a holder is paused.
-    pub fn promises(self) -> bool {
+    /// A reply that the card gateway loses is another risk, which [`PaymentKey::Stable`] removes.
+    pub fn never_charges_twice(self) -> bool {
         matches!(self, Self::Raft | Self::Unique)
+    }
+
+    /// The earlier name of [`ChargeStrategy::never_charges_twice`].
+    pub fn promises(self) -> bool {
+        self.never_charges_twice()
     }
 }
 

@@ -126,8 +126,8 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     let mut notes = Vec::from_iter(why_incomplete);
     notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
     notes.extend(doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)));
-    let money = plan.charge_strategy().promises() && !seen.risks_money;
-    let promises = Promises { seats: strategy.promises(), purchases: money, charges: money };
+    let money = plan.charge_strategy().never_charges_twice() && !seen.risks_money;
+    let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
     let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
     notes.extend(notes_on_events);
     if added.double_charged > 0 && seen.risks_money {

@@ -110,7 +110,8 @@ fn ratios(strategies: &[StrategyReport]) -> String {
     let Some(raft) = strategies.iter().find(|r| r.name == Strategy::Raft && speed(r) > 0.0) else {
         return String::new();
     };
-    let others = strategies.iter().filter(|r| r.name != raft.name && r.name.promises() && speed(r) > 0.0);
+    let others =
+        strategies.iter().filter(|r| r.name != raft.name && r.name.never_oversells() && speed(r) > 0.0);
     let ratios: Vec<_> = others.map(|r| format!("{:.2} × {}", speed(raft) / speed(r), r.name)).collect();
     if ratios.is_empty() {
         return String::new();

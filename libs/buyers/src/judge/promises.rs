@@ -48,9 +48,9 @@ impl Promises {
     /// Returns the promises of a round. The lock without a check makes them only if no holder can be paused.
     pub(super) fn of(evidence: &Evidence, may_pause: bool) -> Self {
         let (seats, money) = (evidence.plan.strategy, evidence.charge_strategy());
-        let purchases = money.promises() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
+        let purchases = money.never_charges_twice() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
         Self {
-            seats: seats.promises() || (seats == Strategy::RaftUnfenced && !may_pause),
+            seats: seats.never_oversells() || (seats == Strategy::RaftUnfenced && !may_pause),
             purchases,
             charges: purchases
                 && (evidence.plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence)),

@@ -94,7 +94,9 @@ impl Hook for Traffic {
         let sent = |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         self.seen().risks_money |=
             sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh)
-                || sent(header::CHARGE_STRATEGY).parse().is_ok_and(|money: ChargeStrategy| !money.promises());
+                || sent(header::CHARGE_STRATEGY)
+                    .parse()
+                    .is_ok_and(|money: ChargeStrategy| !money.never_charges_twice());
         let events = events_of(request);
         events.iter().for_each(|event| self.events.before_purchase(event.clone()));
         self.seen().answers.send(events);

@@ -1,0 +1,44 @@
+//! Interrupts a critical section on purpose: with an injected fault, or at a presenter's breakpoint.
+//!
+//! An ordinary request passes these methods without waiting.
+
+use service_kit::Problem;
+use service_kit::faults::Hit;
+use ticketing_types::CallContext;
+use ticketing_types::stepping::{Report, Step};
+
+use crate::Entry;
+use crate::passing::Turn;
+
+impl Entry {
+    /// Passes the fault point between the section's read and its write. `pause` also stops the
+    /// keep-alive of the lock.
+    pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
+        self.before_write();
+        let (mut paused, turn) = (None, self.held.turn());
+        point.on_pause(|| paused = turn.map(Turn::pause)).hit().await?;
+        drop(paused);
+        Ok(())
+    }
+
+    /// Waits behind a step of the section, if the presenter runs this request step by step.
+    pub async fn breakpoint(&mut self, context: &CallContext, step: Step) {
+        self.breakpoint_with(context, step, None).await;
+    }
+
+    /// [`Entry::breakpoint`] behind a read or a write, with the statement of the section's write.
+    pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
+        if let Some(request) = &context.fault.controlled {
+            let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
+            let turn = self.held.turn();
+            // Boxed, so that the future of an ordinary request does not grow.
+            Box::pin(request.wait_at(step.breakpoint(), report, || turn.map(Turn::pause))).await;
+        }
+    }
+
+    /// Stops the keep-alive of the lock until the result is dropped. To the lock service this looks
+    /// like a process that is paused.
+    pub fn pause_keep_alive(&self) -> Option<Box<dyn Send>> {
+        self.held.turn().map(Turn::pause)
+    }
+}

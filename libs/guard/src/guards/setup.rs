@@ -1,0 +1,127 @@
+//! Builds the [`Guards`] of an instance, checks that they are ready, and closes them.
+//!
+//! The lock cluster is the usual lock service. Redis, etcd and Consul are optional. The code calls
+//! them *rivals*, because the shop has them only to compare them with the lock cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use lock_client::ClientConfig;
+use service_db::Db;
+use service_kit::Metrics;
+use service_kit::args::defaults;
+
+use super::Guards;
+use crate::ShopRun;
+use crate::args::{PassingArgs, RivalArgs};
+use crate::cost::Costs;
+use crate::passing::Turns;
+use crate::queue::Mutexes;
+use crate::strategy::consul::Consul;
+use crate::strategy::etcd::Etcd;
+use crate::strategy::raft::Cluster;
+use crate::strategy::redis::Redis;
+use crate::strategy::session::Sessions;
+use crate::wait_times::WaitTimes;
+
+/// How long a check of readiness waits for the admission of the instance.
+const READY_WITHIN: Duration = Duration::from_millis(500);
+
+impl Guards {
+    /// Offers the strategies that need no other server than the lock cluster. This does not connect
+    /// yet, so a service can start before the lock cluster does.
+    pub fn new(cluster: ClientConfig) -> Self {
+        Self::of(Cluster::new(cluster))
+    }
+
+    /// [`Guards::new`] for checkout and billing. Their locks are rarely contended, so their calls
+    /// can wait for a later entry of the cluster's log (decision 0028).
+    pub(crate) fn for_charges(cluster: ClientConfig) -> Self {
+        Self::of(Cluster::new(cluster).with_batching_delay())
+    }
+
+    fn of(cluster: Cluster) -> Self {
+        let cluster = Arc::new(cluster);
+        Self {
+            raft: cluster.has_urls().then(|| Turns::new(cluster.clone())),
+            cluster,
+            pass_on: defaults::<PassingArgs>().pass_on,
+            redis: None,
+            etcd: None,
+            consul: None,
+            db: None,
+            mutexes: Arc::default(),
+            costs: Costs::default(),
+            wait_times: WaitTimes::default(),
+        }
+    }
+
+    /// Lets a request pass its lock on to the next request of this instance while the grant is
+    /// younger than `pass_on`.
+    pub fn passing_on(self, pass_on: Duration) -> Self {
+        Self { pass_on, ..self }
+    }
+
+    /// Adds `row` and `advisory`, which take their locks in this database.
+    pub fn in_database(self, db: Db) -> Self {
+        Self { db: Some(db), ..self }
+    }
+
+    /// Adds `redis`, `etcd` and `consul`, if they have a URL. Their locks become free after `ttl`
+    /// without a keep-alive.
+    ///
+    /// # Errors
+    /// A URL is not valid.
+    pub fn with_rivals(mut self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
+        // Compose files and `.env` files often set a variable to nothing.
+        let is_set = |url: &&str| !url.trim().is_empty();
+        if let Some(url) = urls.redis_url.as_deref().filter(is_set) {
+            self.redis = Some(Turns::new(Sessions::new(Redis::new(url, ttl).context("--redis-url")?)));
+        }
+        let members: Vec<_> = urls.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
+        if !members.is_empty() {
+            self.etcd = Some(Turns::new(Sessions::new(Etcd::new(&members, ttl).context("--etcd-urls")?)));
+        }
+        if let Some(url) = urls.consul_url.as_deref().filter(is_set) {
+            self.consul = Some(Turns::new(Sessions::new(Consul::new(url, ttl).context("--consul-url")?)));
+        }
+        Ok(self)
+    }
+
+    /// From now on, uses the lock cluster only while all running instances on this database use the same one.
+    ///
+    /// # Errors
+    /// An instance with another cluster is running, or one of another `shop`.
+    pub async fn require_one_cluster(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
+        if self.raft.is_none() {
+            return Ok(());
+        }
+        self.cluster.admit(db, shop).await
+    }
+
+    /// Adds what the locks cost to the metrics of the instance.
+    pub fn register(&self, metrics: &Metrics) {
+        self.costs.register(metrics);
+        self.wait_times.register(metrics, |strategy| self.offers(strategy));
+    }
+
+    /// Returns the mutexes of the strategy `process`.
+    pub fn mutexes(&self) -> Arc<Mutexes> {
+        self.mutexes.clone()
+    }
+
+    /// Whether this instance can acquire locks. Without a lock cluster there is nothing to wait for.
+    pub async fn ready(self) -> Result<(), String> {
+        if self.raft.is_none() {
+            return Ok(());
+        }
+        self.cluster.check().await.map_err(|error| error.to_string())?;
+        self.cluster.ensure_admitted(READY_WITHIN).await.map_err(|error| error.to_string())
+    }
+
+    /// Ends the session with the lock cluster, so that its locks are free at once.
+    pub async fn close(&self) {
+        self.cluster.close().await;
+    }
+}
