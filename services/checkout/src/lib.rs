@@ -71,7 +71,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
-        beginning: Semaphore::new(domain::buy::BEGINNING_MAX).into(),
+        beginning: Semaphore::new(domain::key::BEGINNING_MAX).into(),
         mutexes: guards.mutexes(),
         guards,
         lock_wait: config.lock_wait,
@@ -81,7 +81,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
             hold_ttl: config.hold_ttl,
             lock_call_timeout: config.lock_wait + WORK,
         },
-        answer_of: http::answer::answer_of,
+        answer_of: domain::answer::answer_of,
         shutdown: shutdown.clone(),
     })
 }

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
-use crate::domain::waiting::Waiters;
+use crate::domain::waiters::Waiters;
 use crate::domain::{FAULT_POINTS, Inventory, Settings};
 use crate::store::Store;
 

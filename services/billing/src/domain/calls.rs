@@ -1,9 +1,11 @@
 //! Makes the call to the card gateway that a payment's status names, and records the answer in its row.
 //!
-//! The gateway tells a retry from a second charge by the idempotency key alone. A *stable* key is derived from the payment's id, so
-//! a retry gets the first answer. A *fresh* key is new for each try, so a retry charges again: a common bug of retry loops.
+//! The gateway tells a retry from a second charge by the idempotency key alone. A *stable* key is
+//! derived from the payment's id, so a retry gets the first answer. A *fresh* key is new for each
+//! try, so a retry charges again: a common bug of retry loops.
 //!
-//! An error that is not listed here leaves the outcome unknown. The row then keeps its status, so the call is repeated later.
+//! An error that is not listed here leaves the outcome unknown. The row then keeps its status, so
+//! the call is repeated later.
 
 use std::slice;
 
@@ -43,7 +45,8 @@ impl Request {
                 self.record(Payment { authorization_id, ..row }, Status::Authorized).await
             }
             Err("card-declined") => self.record_failure(row, Status::Declined, PaymentError::Declined).await,
-            // A race has left two rows for this payment. The other was authorized with another body, so this one never will be.
+            // A race has left two rows for this payment. The other was authorized with another
+            // body, so this one never will be.
             Err("key-reused") => self.record_failure(row, Status::Declined, PaymentError::Mismatch).await,
             Err("reference-closed") => self.record_failure(row, Status::Voided, PaymentError::Voided).await,
             Err(_) => self.record_failure(row, Status::Authorizing, PaymentError::Unknown).await,
@@ -64,7 +67,8 @@ impl Request {
             Err("authorization-voided") => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            // The gateway itself has issued this authorization, so it has read old data. `Voided` would revoke sold tickets.
+            // The gateway itself has issued this authorization, so it has read old data. `Voided`
+            // would revoke sold tickets.
             Err("authorization-not-found") => {
                 tracing::warn!(payment.id = %self.id, "the card gateway does not find its authorization; the capture is repeated");
                 self.record_failure(row, Status::Capturing, PaymentError::Unknown).await
@@ -81,9 +85,10 @@ impl Request {
         match answer.as_ref().map_err(CallError::slug) {
             Ok(_) => self.record(row, Status::Voided).await,
             Err("already-captured") => {
-                // A race has left several rows, and another request has captured the money. That request may have
-                // crashed before it could record the capture, so the settling worker has to repeat it. A row without an
-                // authorization has nothing to capture, so it ends as voided.
+                // A race has left several rows, and another request has captured the money. That
+                // request may have crashed before it could record the capture, so the settling
+                // worker has to repeat it. A row without an authorization has nothing to capture,
+                // so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
                 // The answer is the same if the row has changed meanwhile.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;

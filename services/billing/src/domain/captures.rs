@@ -1,20 +1,21 @@
-//! Captures many payments with one call to the card gateway. Checkout's worker sends the usual purchases this way.
+//! Captures many payments with one call to the card gateway. Checkout's worker sends the usual
+//! purchases this way.
 //!
-//! Only captures that succeed are handled here. The answer leaves out the other payments, and a request for each of them
-//! (`payments.rs`) finds out why.
+//! Only captures that succeed are handled here. The answer leaves out the other payments, and a
+//! request for each of them (`payments.rs`) finds out why.
 
 use chrono::Utc;
 use ticketing_types::gateway::{Captures, LedgerEntry};
 use ticketing_types::{CallContext, PaymentId, PaymentKey};
 
 use super::calls::capture_body;
+use super::claim;
 use super::error::PaymentError;
-use super::gateway::claim_end;
 use super::{AFTER_CAPTURE, CRITICAL_SECTION, Payments};
 
 impl Payments {
-    /// Captures those of the payments that are authorized, and returns their ids. It continues if the client disconnects, so
-    /// that the gateway's answer is recorded.
+    /// Captures those of the payments that are authorized, and returns their ids. It continues if
+    /// the client disconnects, so that the gateway's answer is recorded.
     pub(crate) async fn capture_many(
         &self,
         context: CallContext,
@@ -35,7 +36,7 @@ impl Payments {
 
         // 1. Claim the payments that are authorized.
         self.faults.hit_all(CRITICAL_SECTION, context, scopes()).await?;
-        let rows = self.store.claim_captures(ids, claim_end()).await?;
+        let rows = self.store.claim_captures(ids, claim::new_end()).await?;
         if rows.is_empty() {
             return Ok(Vec::new());
         }
@@ -48,7 +49,8 @@ impl Payments {
         let injected = self.faults.hit_all(AFTER_CAPTURE, context, scopes()).await;
         let entries: Vec<LedgerEntry> = answer.map_err(|_| PaymentError::Unknown)?;
 
-        // 3. Record the captures. End the claims of the others, so that a request for one of them need not wait.
+        // 3. Record the captures. End the claims of the others, so that a request for one of them
+        //    need not wait.
         let captured: Vec<_> = entries.into_iter().map(|entry| entry.reference).collect();
         let left_out: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
         self.store.end_captures(&captured).await?;

@@ -9,15 +9,16 @@
 //!                 └─► voided
 //! ```
 //!
-//! `authorizing`, `capturing` and `voiding` are written before the card gateway is called. They mean that the outcome is
-//! unknown. A retry of the client, or the settling worker, then repeats the call.
+//! `authorizing`, `capturing` and `voiding` are written before the card gateway is called. They
+//! mean that the outcome is unknown. A retry of the client, or the settling worker, then repeats
+//! the call.
 
 use chrono::{DateTime, Utc};
 use ticketing_types::billing::{AuthorizePayment, Card, PaymentStatus, PaymentView};
 use ticketing_types::{Buyer, Currency, Money, PaymentId};
 
+use super::claim;
 use super::error::PaymentError;
-use super::gateway::CLAIM_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
 #[sqlx(type_name = "text", rename_all = "lowercase")]
@@ -32,8 +33,9 @@ pub(crate) enum Status {
 }
 
 impl Status {
-    /// The status for other services, which see a step when its outcome is known. So a capture in progress is still an
-    /// authorization. A void in progress is already a void: nothing of this payment can be captured any more.
+    /// The status for other services, which see a step when its outcome is known. So a capture in
+    /// progress is still an authorization. A void in progress is already a void: nothing of this
+    /// payment can be captured any more.
     pub(crate) fn public(self) -> PaymentStatus {
         match self {
             Self::Authorizing => PaymentStatus::Authorizing,
@@ -48,6 +50,7 @@ impl Status {
 /// A row of the table `payment`. A payment has one row. A race without a lock can leave several.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Payment {
+    /// The id of this row.
     pub(crate) attempt_id: String,
     pub(crate) payment_id: PaymentId,
     pub(crate) buyer: Option<Buyer>,
@@ -87,8 +90,8 @@ impl Payment {
     }
 }
 
-/// Selects the row that counts for the payment if a race has left several: first where money was captured, then where the
-/// payment was closed, then where money is reserved.
+/// Selects the row that counts for the payment if a race has left several: first where money was
+/// captured, then where the payment was closed, then where money is reserved.
 pub(crate) fn leading(rows: &[Payment]) -> Option<&Payment> {
     rows.iter().min_by_key(|row| match row.status {
         Status::Captured => 0,
@@ -128,6 +131,8 @@ impl Operation {
     pub(crate) fn next(&self, rows: &[Payment], now: DateTime<Utc>) -> Result<Next, PaymentError> {
         use Operation::{Authorize, Capture, Settle, Void};
         use Status::{Authorized, Authorizing, Captured, Capturing, Declined, Voided, Voiding};
+
+        // 1. Find the row. Only an authorization or a void can create one.
         let row = match self {
             Settle { attempt_id } => rows.iter().find(|row| row.attempt_id == *attempt_id),
             _ => leading(rows),
@@ -138,6 +143,8 @@ impl Operation {
                 Capture | Settle { .. } => Err(PaymentError::NotFound),
             };
         };
+
+        // 2. A second authorization must be an exact retry of the first.
         if let Authorize(request) = self {
             match row.request() {
                 None => return Err(PaymentError::Voided),
@@ -145,6 +152,8 @@ impl Operation {
                 Some(_) => {}
             }
         }
+
+        // 3. Choose the call to the gateway, unless the work is already done or is not allowed.
         let status = match (self, row.status) {
             (Authorize(_), Authorized | Capturing | Captured)
             | (Capture, Captured)
@@ -154,8 +163,8 @@ impl Operation {
             }
             (Authorize(_), Authorizing) => Authorizing,
             (Capture, Authorized | Capturing) => Capturing,
-            // A void may overtake an authorization that another request has claimed: the gateway closes the payment's id, so
-            // their order does not matter.
+            // A void may overtake an authorization that another request has claimed: the gateway
+            // closes the payment's id, so their order does not matter.
             (Void, Authorizing | Authorized) => return Ok(Next::Write(row.clone(), Voiding)),
             // The outcome of a capture must be known before the payment can be voided.
             (Void, Voiding | Capturing) | (Settle { .. }, Authorizing | Capturing | Voiding) => row.status,
@@ -164,7 +173,9 @@ impl Operation {
             (Authorize(_) | Capture, Declined) => return Err(PaymentError::Declined),
             (Authorize(_) | Capture, Voiding | Voided) => return Err(PaymentError::Voided),
         };
-        if row.claimed_until.is_some_and(|until| now < until && until <= now + CLAIM_MAX) {
+
+        // 4. Do not call while another request does.
+        if row.claimed_until.is_some_and(|end| claim::is_valid(end, now)) {
             return Err(PaymentError::InProgress);
         }
         Ok(Next::Write(row.clone(), status))

@@ -1,27 +1,26 @@
-//! Executes a request for one payment: authorize, capture, void or settle. To *settle* is to repeat a call whose answer was not
-//! recorded.
+//! Executes a request for one payment.
 //!
-//! Each has two parts. First it writes the payment's row, with a status that names the call to the card gateway. Then it makes
-//! that call and records the answer (`calls.rs`). If this process crashes in between, the settling worker finds the row and
-//! repeats the call. No transaction is open during the call.
+//! To *authorize* is to reserve money on a card. To *capture* is to take that money, and to *void* is
+//! to release it. Each of them has the same three steps:
 //!
-//! Only a new row needs the payment's lock (`begin.rs`). A later write is refused if the row has changed. The write before a
-//! call also *claims* the row for a few seconds, so that no other request calls the gateway meanwhile.
+//! 1. Write in the payment's row which call comes next, for example with the status `capturing`.
+//! 2. Call the card gateway (`calls.rs`). No lock or transaction is held meanwhile.
+//! 3. Record the answer. If a crash prevents that, a worker *settles* the payment: it repeats the call.
 //!
-//! A payment normally has one row. Under a charge strategy that can charge twice, each request of a race may insert its own.
+//! Step 1 also writes a *claim*: a note that a task works on this row, and until when. Other requests
+//! then wait for its result. This file has the usual cases, and `resume.rs` has all others.
 
 use std::slice;
 use std::time::Duration;
 
-use chrono::{SubsecRound as _, Utc};
-use guard::{Client, fence};
+use guard::ClientConnection;
 use service_kit::Attempts;
-use ticketing_types::{Money, PaymentId};
-use uuid::Uuid;
+use ticketing_types::PaymentId;
 
+use super::begin::Begun;
+use super::claim;
 use super::error::PaymentError;
-use super::gateway::claim_end;
-use super::payment::{Next, Operation, Payment, Status};
+use super::payment::{Operation, Payment};
 use super::{CRITICAL_SECTION, Payments, Terms};
 
 /// How long a request waits for another request that works on its payment, before the answer is 503.
@@ -37,133 +36,69 @@ pub(crate) enum Executed {
 
 /// A request for one payment.
 pub(super) struct Request {
+    /// This instance of billing.
     pub(super) payments: Payments,
+    /// The headers and the strategy of the request.
     pub(super) terms: Terms,
     pub(super) id: PaymentId,
-    client: Client,
-    operation: Operation,
+    pub(super) client: ClientConnection,
+    pub(super) operation: Operation,
 }
 
 impl Payments {
-    /// Executes an operation in its own task. It continues if the client disconnects, so that the gateway's answer is recorded.
-    /// Only a wait for the lock ends with the client.
+    /// Executes an operation in its own task, so that the gateway's answer is always recorded.
     pub(crate) async fn run(
         &self,
         terms: Terms,
         id: PaymentId,
         operation: Operation,
     ) -> Result<Executed, PaymentError> {
-        let (client, _connection) = Client::connected();
-        let request = Request { payments: self.clone(), terms, id, client, operation };
-        let work = async move {
-            let mut result = request.execute().await;
-            // If another request works on the payment, wait: its result will be the answer to this request, too.
-            let mut attempts = Attempts::within(CLAIM_WAIT);
-            while matches!(result, Err(PaymentError::InProgress)) && attempts.again().await {
-                result = request.execute().await;
-            }
-            result
-        };
-        self.tasks.finish(work).await
+        // `client` tells the task if the caller disconnects. The task then stops only if it still waits
+        // for the payment's lock, and so has done nothing.
+        let client = ClientConnection::default();
+        let request = Request { payments: self.clone(), terms, id, client: client.clone(), operation };
+        let task = self.tasks.finish(async move { request.execute_when_free().await });
+        client.watch_during(task).await
     }
 }
 
 impl Request {
+    /// Executes the operation, and tries again while another request works on the same payment.
+    async fn execute_when_free(&self) -> Result<Executed, PaymentError> {
+        let mut result = self.execute().await;
+        let mut attempts = Attempts::within(CLAIM_WAIT);
+        while matches!(result, Err(PaymentError::InProgress)) && attempts.again().await {
+            result = self.execute().await;
+        }
+        result
+    }
+
     async fn execute(&self) -> Result<Executed, PaymentError> {
         match self.operation {
             Operation::Authorize(_) => self.authorize().await,
             Operation::Capture => self.capture().await,
-            Operation::Void | Operation::Settle { .. } => self.continue_from_saved().await,
+            Operation::Void | Operation::Settle { .. } => self.resume().await,
         }
     }
 
-    /// Saves a new payment, and reserves its money.
+    /// Saves a new payment (`create.rs`), and reserves its money.
     async fn authorize(&self) -> Result<Executed, PaymentError> {
         match self.create_row().await? {
-            Some(row) => self.call_gateway(row).await,
-            // The id is in use, usually because this request is a retry.
-            None => self.continue_from_saved().await,
+            Begun::Saved(row) => self.call_gateway(row).await,
+            // Usually this request is a retry.
+            Begun::IdInUse | Begun::WriteRefused => self.resume().await,
         }
     }
 
     /// Claims an authorized payment, and captures its money.
     async fn capture(&self) -> Result<Executed, PaymentError> {
         self.fault_point(CRITICAL_SECTION).await?;
-        let mut claimed = self.payments.store.claim_captures(slice::from_ref(&self.id), claim_end()).await?;
+        let mut claimed =
+            self.payments.store.claim_captures(slice::from_ref(&self.id), claim::new_end()).await?;
         match claimed.pop() {
             Some(row) => self.call_gateway(row).await,
-            // The payment has another status, or a race has left several rows.
-            None => self.continue_from_saved().await,
-        }
-    }
-
-    /// Executes any operation on a payment in any status: a retry, a void, or the settling worker's call.
-    async fn continue_from_saved(&self) -> Result<Executed, PaymentError> {
-        // 1. Read the payment.
-        let rows = self.payments.store.find(&self.id).await?;
-
-        // 2. Decide, and write the decision. If another request writes first, the error is `InProgress`, and `run` retries.
-        let row = match self.operation.next(&rows, Utc::now())? {
-            Next::Answer(row) => return Ok(Executed::Before(row)),
-            Next::Create => self.create_row().await?.ok_or(PaymentError::InProgress)?,
-            Next::Write(row, status) => {
-                self.fault_point(CRITICAL_SECTION).await?;
-                self.update_row(Payment { status, ..row }.claimed()).await?
-            }
-        };
-
-        // 3. Call the gateway. If a void finds a capture with an unknown outcome, it repeats that capture. If the money is then
-        //    captured, the void fails. If the authorization has ended, the void succeeds.
-        match (&self.operation, self.call_gateway(row.clone()).await) {
-            (Operation::Void, Ok(Executed::Now(row))) if row.status == Status::Captured => {
-                Err(PaymentError::Captured)
-            }
-            (Operation::Void, Err(PaymentError::Voided)) => {
-                Ok(Executed::Now(Payment { status: Status::Voided, ..row }))
-            }
-            (_, result) => result,
-        }
-    }
-
-    /// Writes the first row of the payment, in the critical section. Returns `None` if another request was first.
-    async fn create_row(&self) -> Result<Option<Payment>, PaymentError> {
-        match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
-            Ok(saved) => Ok(saved),
-            // A retry needs no lock, so it gets its answer also if the lock cluster is down.
-            Err(error @ PaymentError::Guard(_)) => {
-                let rows = self.payments.store.find(&self.id).await?;
-                if rows.is_empty() { Err(error) } else { Ok(None) }
-            }
-            // The section's read may have left a row in the fence. Its own task deletes it, because the database may be down.
-            Err(error) => {
-                let (db, id) = (self.payments.store.db.clone(), self.id.clone());
-                self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
-                Err(error)
-            }
-        }
-    }
-
-    /// Returns the row of a new payment. A void of an unknown id gets one, too, so that the id can never be authorized.
-    fn first_row(&self) -> Payment {
-        let (status, request) = match &self.operation {
-            Operation::Authorize(request) => (Status::Authorizing, Some(request)),
-            _ => (Status::Voiding, None),
-        };
-        let amount = request.map(|request| request.amount);
-        Payment {
-            attempt_id: Uuid::now_v7().to_string(),
-            payment_id: self.id.clone(),
-            buyer: request.map(|request| request.buyer.clone()),
-            card: request.map(|request| request.card),
-            amount_minor: amount.map(Money::amount_minor),
-            currency: amount.map(Money::currency),
-            status,
-            authorization_id: None,
-            captured_minor: 0,
-            refunded_minor: 0,
-            version: 0,
-            claimed_until: None,
-            created_at: Utc::now().trunc_subsecs(3),
+            // The payment is not simply `authorized`. For example, it is already captured.
+            None => self.resume().await,
         }
     }
 
@@ -172,6 +107,7 @@ impl Request {
         self.payments.store.update(row).await?.ok_or(PaymentError::InProgress)
     }
 
+    /// Does nothing, unless an experiment injects a delay, an error or a crash at this point.
     pub(super) async fn fault_point(&self, point: &'static str) -> Result<(), PaymentError> {
         self.payments.faults.at(point, &self.terms.context).scope(self.id.as_str()).hit().await?;
         Ok(())
@@ -179,8 +115,8 @@ impl Request {
 }
 
 impl Payment {
-    /// Claims the row: from now on, this request is calling the gateway.
+    /// Returns the row with a new claim, for the write before a call to the gateway.
     pub(super) fn claimed(self) -> Self {
-        Self { claimed_until: Some(claim_end()), ..self }
+        Self { claimed_until: Some(claim::new_end()), ..self }
     }
 }

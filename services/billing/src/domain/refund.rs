@@ -1,7 +1,8 @@
 //! Refunds.
 //!
-//! A refund is written first, which reserves its amount; then the card gateway is called; then the refund is done. The client
-//! chooses the id, so a retry gets the same answer, and repeats the call if its outcome is unknown.
+//! A refund is written first, which reserves its amount; then the card gateway is called; then the
+//! refund is done. The client chooses the id, so a retry gets the same answer, and repeats the call
+//! if its outcome is unknown.
 
 use ticketing_types::billing::{RefundPayment, RefundView};
 use ticketing_types::gateway::{self, LedgerEntry};
@@ -12,7 +13,8 @@ use super::error::PaymentError;
 use super::payment::leading;
 use crate::store::{Refund, RefundStatus};
 
-/// The refund, and whether this request has made it (`false`: an earlier one did, or nothing was left to refund).
+/// The refund, and whether this request has made it (`false`: an earlier one did, or nothing was
+/// left to refund).
 type Refunded = Result<(RefundView, bool), PaymentError>;
 
 impl Payments {
@@ -51,7 +53,8 @@ impl Payments {
         }
     }
 
-    /// Calls the gateway for a refund that is reserved. The key is always stable: `Payment-Key` is about charges only.
+    /// Calls the gateway for a refund that is reserved. The key is always stable: `Payment-Key` is
+    /// about charges only.
     pub(crate) async fn settle_refund(&self, context: &CallContext, refund: Refund) -> Refunded {
         let call = || gateway::Refund {
             key: format!("{}:refund:{}", refund.payment_id, refund.refund_id),

@@ -20,8 +20,8 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(payment_id).fetch_all(c).await)
     }
 
-    /// Writes the first row of a payment. `None` if the fence of the payment refuses it under `rule`.
-    pub(crate) async fn insert(&self, rule: WriteRule, payment: Payment) -> sqlx::Result<Option<Payment>> {
+    /// Writes the first row of a payment, unless the fence of the payment refuses it under `rule`.
+    pub(crate) async fn insert(&self, rule: WriteRule, payment: &Payment) -> sqlx::Result<fence::Write> {
         let (id, attempt_id) = (payment.payment_id.as_str(), payment.attempt_id.as_str());
         let row = NewRow::of("payment")
             .set("attempt_id", attempt_id)
@@ -34,7 +34,7 @@ impl Store {
             .set("claimed_until", payment.claimed_until)
             .set("created_at", payment.created_at)
             .set("updated_at", Utc::now());
-        Ok(fence::claim(&self.db, id, rule, attempt_id, row).await?.then_some(payment))
+        fence::write(&self.db, id, rule, attempt_id, row).await
     }
 
     /// Claims the captures of those payments that are authorized. Leaves out payments that have several rows.
@@ -166,7 +166,7 @@ mod tests {
         async fn an_outdated_update_does_not_block_a_valid_one_of_the_same_batch(db: testkit::TestDb) {
             let db = Db::connect(db.url(), MIGRATIONS).await.expect("a database");
             let old = row(Status::Authorizing);
-            Store::new(db.clone()).insert(WriteRule::Conditional, old.clone()).await.expect("an insert");
+            Store::new(db.clone()).insert(WriteRule::Conditional, &old).await.expect("an insert");
             let new = update(&db, std::slice::from_ref(&old)).await.expect("an update").remove(0).expect("a row");
             let updated = update(&db, &[old, new]).await.expect("an update");
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();

@@ -88,8 +88,8 @@ fn are_harmless(headers: &HeaderMap) -> bool {
     };
     !headers.contains_key(FAULT)
         && !headers.contains_key(BREAKPOINTS)
-        && each_value(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::promises))
-        && each_value(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::promises))
+        && each_value(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::never_oversells))
+        && each_value(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::never_charges_twice))
         && each_value(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
 }
 

@@ -49,7 +49,7 @@ static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
     });
     let entry = |strategy: Strategy| {
         let label = format!("{strategy}: {}", strategy.summary());
-        json!({ "name": strategy, "label": label, "isSafe": strategy.promises() })
+        json!({ "name": strategy, "label": label, "isSafe": strategy.never_oversells() })
     };
     let entries: Vec<_> = strategies.into_iter().map(entry).collect();
     format!("export const STRATEGIES = {};\n", json!(entries))

@@ -1,4 +1,7 @@
-//! Recognises the presenter: checks the token of a request, and gives the token to the page that opens the presenter's link.
+//! Recognises the presenter: the person who gives a talk, and who alone may break the shop on purpose.
+//!
+//! The presenter's requests carry a secret token, which [`admit`] checks before any handler runs. The
+//! page gets that token with [`sign_in`], from a link that the shop prints at its start.
 
 use std::time::Instant;
 
@@ -14,7 +17,8 @@ use crate::domain::route::{Caller, caller};
 use crate::state::AppState;
 
 const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat /secrets/presenter` prints the \
-    token. Otherwise it is that of PRESENTER_TOKEN or --presenter-token-file; without these, the shop printed one at its start";
+    token. On Kubernetes, `helm status` shows how to get it. Otherwise it is that of PRESENTER_TOKEN or \
+    --presenter-token-file; without these, the shop printed one at its start";
 
 /// Responds 401 to a presenter's request without the token. A front door that has no token admits every request.
 pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {

@@ -7,7 +7,7 @@ use axum::response::sse::Event;
 use buyers::Shop;
 use chrono::{DateTime, Utc};
 use parking_lot::{Mutex, MutexGuard};
-use service_kit::Seats;
+use service_kit::Slots;
 use tokio::sync::{broadcast, watch};
 
 use super::domain::audience::Audience;
@@ -46,7 +46,7 @@ pub(crate) struct Inner {
     /// The messages for all open pages.
     pub(super) feed: broadcast::Sender<Vec<Event>>,
     /// One slot for each open page.
-    pub(super) streams: Seats,
+    pub(super) streams: Slots,
 }
 
 impl Deref for Stage {
@@ -71,7 +71,7 @@ impl Stage {
             pages: Pages::default(),
             page_faults: PageFaults::default(),
             feed: broadcast::Sender::new(FEED_MAX),
-            streams: Seats::new(STREAMS_MAX),
+            streams: Slots::new(STREAMS_MAX),
         }))
     }
 

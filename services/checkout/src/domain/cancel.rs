@@ -1,7 +1,8 @@
 //! Executes a request to cancel a purchase.
 //!
-//! The cancellation is written to the row, and this request takes the purchase over from its driver. A purchase without tickets
-//! is undone, a completed one is refunded. Whether its seats are sold again is a setting of each event (decision 0010).
+//! The cancellation is written to the row, and this request takes the purchase over from its
+//! driver. A purchase without tickets is undone, a completed one is refunded. Whether its seats are
+//! sold again is a setting of each event (decision 0010).
 
 use std::time::Instant;
 
@@ -23,11 +24,12 @@ impl Checkout {
             let claimed = this.store.cancel(&purchase_id).await?;
             _ = report_saved.send(());
             if let Some(mut purchase) = claimed {
-                this.drive(&mut purchase, context, deadline).await;
+                this.drive_purchase(&mut purchase, context, deadline).await;
             }
             Ok::<_, sqlx::Error>(())
         });
-        // No answer is true before the cancellation is saved. So only the limits of the database end the wait for that.
+        // No answer is true before the cancellation is saved. So only the limits of the database
+        // end the wait for that.
         let saved_and_late = async {
             sleep_until(deadline.into()).await;
             saved.await

@@ -1,4 +1,4 @@
-//! What checkout decides, without HTTP and without SQL.
+//! What checkout decides, without routes and without SQL.
 //!
 //! | module | what it contains |
 //! |---|---|
@@ -6,19 +6,29 @@
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
 //! | [`buy`] | the request to buy, and its retries |
 //! | `cancel` | the request to cancel |
+//! | `key` | begins a purchase, or finds the earlier one with its key |
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
+//! | `retry` | repeats one step until it is done or refused |
 //! | [`steps`] | each step as a call to inventory or billing |
+//! | `answer` | the answer that is stored with a purchase |
+//! | `handover` | leaves the capture of the money to a worker |
+//! | `compat` | public forms of the methods of the driver |
 //! | `stepping` | a purchase that the presenter runs step by step |
 //! | [`sold_out`] | remembers events that are sold out |
 //! | [`error`] | why a request failed |
 
+pub(crate) mod answer;
 pub mod begin;
 pub mod buy;
 mod cancel;
+mod compat;
 pub mod driver;
 pub mod error;
+mod handover;
+pub(crate) mod key;
 pub mod purchase;
+mod retry;
 pub mod saga;
 pub mod sold_out;
 mod stepping;
@@ -77,7 +87,7 @@ pub struct Settings {
     /// How long a request waits for its purchase.
     pub budget: Duration,
     pub hold_ttl: HoldTtlMs,
-    /// The timeout of a call that waits for a lock: the wait and the work. With a shorter one, each retry would begin at the
-    /// end of the queue.
+    /// The timeout of a call that waits for a lock: the wait and the work. With a shorter one, each
+    /// retry would begin at the end of the queue.
     pub lock_call_timeout: Duration,
 }

@@ -29,7 +29,8 @@ pub struct Purchase {
     /// The HTTP status and the body that the buyer got at the end of the purchase. A retry gets the same.
     pub answer_status: Option<i64>,
     pub answer_body: Option<String>,
-    /// Each driver that takes over the purchase gets a higher number. Only the driver with the highest one can write.
+    /// Each driver that takes over the purchase gets a higher number. Only the driver with the
+    /// highest one can write.
     pub claim_no: i64,
     pub created_at: DateTime<Utc>,
 }
@@ -109,8 +110,9 @@ impl Purchase {
     /// Returns a purchase whose first step comes next.
     pub fn new(order: Order, terms: Terms) -> Self {
         let created_at = now();
-        // It begins with the time, so that the rows of purchases that are made together are on the same pages of the database. The
-        // rest is random, because this id is all that is needed to cancel the purchase.
+        // It begins with the time, so that the rows of purchases that are made together are on the
+        // same pages of the database. The rest is random, because this id is all that is needed to
+        // cancel the purchase.
         let time = created_at.timestamp_millis().cast_unsigned();
         let id = uuid::Builder::from_unix_timestamp_millis(time, &rand::random()).into_uuid();
         Self {
@@ -127,6 +129,11 @@ impl Purchase {
         }
     }
 
+    /// Whether the request that began this purchase is no longer its driver.
+    pub(crate) fn was_taken_over(&self) -> bool {
+        self.claim_no > 1
+    }
+
     /// Prepares a purchase that was read from the database for its next driver.
     pub(crate) fn resume(mut self) -> Self {
         self.saga = self.saga.resume();
@@ -138,7 +145,8 @@ impl Purchase {
     }
 
     pub fn view(&self) -> PurchaseView {
-        // A purchase that is cancelled during its confirmation gets its first answer before its refund begins.
+        // A purchase that is cancelled during its confirmation gets its first answer before its
+        // refund begins.
         let invalid = self.cancel_requested || self.saga.has_invalid_tickets();
         let ticket = |ticket: &Ticket| Ticket { invalid, ..ticket.clone() };
         PurchaseView {

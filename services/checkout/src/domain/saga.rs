@@ -1,5 +1,5 @@
-//! The purchase saga: a purchase from the request to the tickets, as a pure state machine without clock and I/O.
-//! [`Saga::state`] says which step comes next, [`Saga::record`] takes its outcome.
+//! The purchase saga: a purchase from the request to the tickets, as a pure state machine without
+//! clock and I/O. [`Saga::state`] says which step comes next, [`Saga::record`] takes its outcome.
 //!
 //! # Steps
 //!
@@ -21,22 +21,26 @@
 //!   rejected ◀── void payment
 //! ```
 //!
-//! Before the pivot everything can be undone. After it the tickets exist, and can only be made invalid. If the capture is refused,
-//! the tickets are revoked, and the purchase ends as cancelled.
+//! Before the pivot everything can be undone. After it the tickets exist, and can only be made
+//! invalid. If the capture is refused, the tickets are revoked, and the purchase ends as cancelled.
 //!
 //! # Rules
 //!
-//! 1. **A timeout is [`Outcome::Unknown`], never "failed".** The step is repeated with the same id until there is an answer.
-//! 2. **The hold decides.** A hold is confirmed or released, never both. So undoing begins with the release: afterwards no
-//!    driver can sell the seats, and the payment can be voided. If the release is refused because the hold is confirmed, the
-//!    purchase is completed. This is true also while two drivers work on one purchase.
-//! 3. **What may have been done is undone, too.** The services then refuse its id, so a delayed request has no effect.
-//! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so after a crash a purchase
-//!    repeats its steps since the last save. Only the pivot, the decision to undo and the end must be saved
-//!    ([`Saga::must_be_saved`]). A driver that gives up also saves its progress.
+//! 1. **A timeout is [`Outcome::Unknown`], never "failed".** The step is repeated with the same id
+//!    until there is an answer.
+//! 2. **The hold decides.** A hold is confirmed or released, never both. So undoing begins with the
+//!    release: afterwards no driver can sell the seats, and the payment can be voided. If the
+//!    release is refused because the hold is confirmed, the purchase is completed. This is true
+//!    also while two drivers work on one purchase.
+//! 3. **What may have been done is undone, too.** The services then refuse its id, so a delayed
+//!    request has no effect.
+//! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so
+//!    after a crash a purchase repeats its steps since the last save. Only the pivot, the decision
+//!    to undo and the end must be saved ([`Saga::must_be_saved`]). A driver that gives up also
+//!    saves its progress.
 //!
-//! The tests drive the machine through a simulated world: they fail, repeat and crash at every step, and let an old driver
-//! continue beside the new one.
+//! The tests drive the machine through a simulated world: they fail, repeat and crash at every
+//! step, and let an old driver continue beside the new one.
 
 #[cfg(test)]
 mod tests;
@@ -95,7 +99,8 @@ impl State {
 /// The outcome of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
-    /// Done, now or by an earlier try. Holding seats returns their price, confirming them the tickets and the price.
+    /// Done, now or by an earlier try. Holding seats returns their price, confirming them the
+    /// tickets and the price.
     Done { amount: Option<Money>, tickets: Vec<Ticket> },
     /// Refused. A retry would be refused again.
     Rejected(Rejection),
@@ -126,9 +131,11 @@ impl Saga {
         self.state
     }
 
-    /// Marks a saga that was read from the database: its last driver may have executed this step and later ones (rule 4).
+    /// Marks a saga that was read from the database: its last driver may have executed this step
+    /// and later ones (rule 4).
     pub fn resume(mut self) -> Self {
-        // Version 0.2 could save a sale without its price. Confirming the hold again returns both.
+        // A stored sale from an older release may have tickets but no price. Repeating the step
+        // "confirm hold" is harmless, and returns both.
         if self.amount.is_none() && !self.tickets.is_empty() {
             self = Self { state: State::ConfirmingHold, ..Self::default() };
         }
@@ -136,14 +143,16 @@ impl Saga {
         self
     }
 
-    /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone, and has not ended.
+    /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone,
+    /// and has not ended.
     pub fn goes_forward(&self) -> bool {
         self.state.goes_forward()
     }
 
     /// Whether the step from the state `before` to this one must be saved before the next step (rule 4).
     pub fn must_be_saved(&self, before: State) -> bool {
-        // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not see them as valid.
+        // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not
+        // see them as valid.
         let begins_to_revoke = (before, self.state) == (State::Capturing, State::RevokingTickets);
         before.goes_forward() && !self.goes_forward() || begins_to_revoke || self.is_over()
     }
@@ -170,37 +179,40 @@ impl Saga {
                 };
             }
             Outcome::Rejected(why) => match self.state {
-                State::PlacingHold if !self.maybe_done => self.turn(State::Rejected, why),
-                // Something was done, or an earlier try without an answer may still arrive. So release the hold, which also
-                // closes its id, and then void the payment if there may be one.
+                State::PlacingHold if !self.maybe_done => self.change_course(State::Rejected, why),
+                // Something was done, or an earlier try without an answer may still arrive. So
+                // release the hold, which also closes its id, and then void the payment if there
+                // may be one.
                 State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
-                    // After a takeover, the earlier driver may have authorized the payment without saving it (rule 4).
+                    // After a takeover, the earlier driver may have authorized the payment without
+                    // saving it (rule 4).
                     self.authorized = self.maybe_done || self.state == State::ConfirmingHold;
-                    self.turn(State::ReleasingHold, why);
+                    self.change_course(State::ReleasingHold, why);
                 }
                 // The hold is confirmed. Confirming it again returns its tickets and their price.
                 State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
-                State::Capturing => self.turn(State::RevokingTickets, why),
-                // Voiding, refunding and revoking must succeed in the end. The purchase stays unfinished, and the step is repeated.
+                State::Capturing => self.change_course(State::RevokingTickets, why),
+                // Voiding, refunding and revoking must succeed in the end. The purchase stays
+                // unfinished, and the step is repeated.
                 _ => {}
             },
             Outcome::Busy(why) if self.state == State::PlacingHold && !self.maybe_done => {
-                self.turn(State::Busy, why)
+                self.change_course(State::Busy, why)
             }
             Outcome::Busy(_) => {}
             Outcome::Unknown => self.maybe_done = true,
         }
     }
 
-    /// Cancels. Returns whether that changes the course: before the pivot the purchase is undone, a completed one is refunded.
-    /// In between it must first be completed; cancel again then.
+    /// Cancels. Returns whether that changes the course: before the pivot the purchase is undone, a
+    /// completed one is refunded. In between it must first be completed; cancel again then.
     pub fn cancel(&mut self) -> bool {
         match self.state {
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
                 self.authorized = true;
                 let why =
                     Rejection::new("purchase-cancelled", "the purchase was cancelled; nothing was charged");
-                self.turn(State::ReleasingHold, why);
+                self.change_course(State::ReleasingHold, why);
                 true
             }
             State::Completed => {
@@ -211,11 +223,12 @@ impl Saga {
         }
     }
 
-    fn turn(&mut self, state: State, why: Rejection) {
+    fn change_course(&mut self, state: State, why: Rejection) {
         (self.state, self.why) = (state, Some(why));
     }
 
-    /// The status that the buyer sees. It is `completed` as soon as the tickets exist; the money is captured a moment later.
+    /// The status that the buyer sees. It is `completed` as soon as the tickets exist; the money is
+    /// captured a moment later.
     pub fn status(&self) -> PurchaseStatus {
         match self.state {
             State::Capturing | State::Completed => PurchaseStatus::Completed,

@@ -1,7 +1,9 @@
-//! Remembers which events are sold out, so that their buyers are refused without a call to inventory and without a write.
+//! Remembers which events are sold out, so that their buyers are refused without a call to
+//! inventory and without a write.
 //!
-//! An event is sold out if no seat is free and none can return, from a hold or from a cancelled purchase (decision 0010). That
-//! never changes. It is forgotten after a second all the same, in case inventory's database was replaced.
+//! An event is sold out if no seat is free and none can return, from a hold or from a cancelled
+//! purchase (decision 0010). That never changes. It is forgotten after a second all the same, in
+//! case inventory's database was replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! A purchase that the presenter runs step by step.
 //!
-//! It runs the same code as any other purchase, but waits at breakpoints for minutes. With the usual limits, its hold would
-//! expire, its call to inventory would be repeated, and the recovery worker would finish it.
+//! It runs the same code as any other purchase, but waits at breakpoints for minutes. With the
+//! usual limits, its hold would expire, its call to inventory would be repeated, and the recovery
+//! worker would finish it.
 
 use std::time::Duration;
 
@@ -17,10 +18,15 @@ use super::{Checkout, Settings};
 const TOUCH_EVERY: Duration = Duration::from_secs(5);
 
 impl Checkout {
-    /// Gives this clone the limits for a request with breakpoints. The purchase stays claimed until the result is dropped.
-    pub(super) fn allow_steps(&mut self, id: &PurchaseId) -> AbortOnDropHandle<()> {
+    /// Returns a clone whose time limits are long enough for a request with breakpoints.
+    pub(super) fn with_long_timeouts(&self) -> Self {
         let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
-        self.settings = Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..self.settings };
+        let settings = Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..self.settings };
+        Self { settings, ..self.clone() }
+    }
+
+    /// Keeps the purchase claimed by this instance until the result is dropped.
+    pub(super) fn keep_from_recovery(&self, id: &PurchaseId) -> AbortOnDropHandle<()> {
         let (store, id) = (self.store.clone(), id.clone());
         AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, self.shutdown.clone(), move || {
             let (store, id) = (store.clone(), id.clone());

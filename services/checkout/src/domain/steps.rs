@@ -1,7 +1,7 @@
 //! Executes a step of the saga as a call to inventory or billing, and turns the answer into an [`Outcome`].
 //!
-//! A step is called once; the driver repeats it. [`CallError`] says whether a call was refused, was not executed, or may have
-//! been executed.
+//! A step is called once; the driver repeats it. [`CallError`] says whether a call was refused, was
+//! not executed, or may have been executed.
 
 use std::time::Instant;
 
@@ -15,7 +15,8 @@ use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
 use crate::upstream::Upstream;
 
-/// The fault point before the request that authorizes the payment. `duplicate` delivers it twice, as a proxy that retries would.
+/// The fault point before the request that authorizes the payment. `duplicate` delivers it twice,
+/// as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
 /// Inventory's answer if it has lost its lock before it could write.
@@ -98,7 +99,8 @@ impl Checkout {
 
 async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Result<Outcome, CallError> {
     let tickets = upstream.confirm_hold(&purchase.id).await?.tickets;
-    // The price is missing if this driver took the purchase over, tried to release the hold, and found it confirmed. Billing knows it.
+    // The price is missing if this driver took the purchase over, tried to release the hold, and
+    // found it confirmed. Billing knows it.
     let amount = match purchase.saga.amount() {
         None => upstream.payment(&purchase.id).await?.amount,
         known => known,
@@ -125,8 +127,9 @@ fn failed(state: State, error: CallError) -> Outcome {
     let is_final = match (state, error.slug()) {
         (_, STALE) => false,
         (State::PlacingHold | State::Authorizing, _) => true,
-        // Only inventory's decision about the hold turns the purchase around. An earlier try may have been confirmed, and
-        // another refusal (a wrong route, a request that was not understood) says nothing about that.
+        // Only inventory's decision about the hold turns the purchase around. An earlier try may
+        // have been confirmed, and another refusal (a wrong route, a request that was not
+        // understood) says nothing about that.
         (State::ConfirmingHold, slug) => matches!(slug, "hold-expired" | "hold-closed" | "hold-not-found"),
         (State::ReleasingHold, slug) => slug == "hold-confirmed",
         (State::Capturing, slug) => slug == "payment-voided",

@@ -1,6 +1,6 @@
 //! Writes what a buyer gets: the answer at the end of a purchase, and errors.
 //!
-//! The answer of a purchase is made once ([`answer_of`]) and saved with it. The first request and each retry then send the saved
+//! The answer of a purchase is made once (`domain/answer.rs`) and saved with it. The first request and each retry then send the saved
 //! bytes ([`stored`]). A rejection is such an answer, too. A `CheckoutError` is not saved.
 
 use std::time::Duration;
@@ -9,50 +9,13 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use service_kit::{Problem, problem::MEDIA_TYPE};
 use ticketing_types::PurchaseId;
-use ticketing_types::checkout::PurchaseStatus;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 
+use crate::domain::answer::{path, problem_of};
 use crate::domain::buy::CheckoutError;
 use crate::domain::purchase::Purchase;
-use crate::domain::saga::Rejection;
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// Returns the status and the body for a purchase that is sold or rejected. A pending one has no answer yet, and a cancelled one
-/// got its answer when it was completed.
-pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
-    match purchase.saga.status() {
-        PurchaseStatus::Completed => {
-            let body =
-                serde_json::to_string(&purchase.view()).expect("a view is plain data with string keys");
-            Some((StatusCode::CREATED.as_u16(), body))
-        }
-        PurchaseStatus::Rejected => {
-            let problem = problem_of(purchase.saga.rejection()?);
-            let problem = problem.instance(path(&purchase.id)).with("purchase_id", &purchase.id);
-            Some((problem.status.as_u16(), problem.to_json().to_string()))
-        }
-        PurchaseStatus::Pending | PurchaseStatus::Cancelled => None,
-    }
-}
-
-/// Returns the buyer's error for a refusal of inventory or billing.
-pub(super) fn problem_of(why: &Rejection) -> Problem {
-    let (status, slug) = match why.slug.as_str() {
-        "payment-declined" => (StatusCode::PAYMENT_REQUIRED, "payment-declined"),
-        "sold-out" => (StatusCode::CONFLICT, "sold-out"),
-        "hold-expired" => (StatusCode::CONFLICT, "hold-expired"),
-        "purchase-cancelled" => (StatusCode::CONFLICT, "purchase-cancelled"),
-        "limit-reached" => (StatusCode::UNPROCESSABLE_ENTITY, "limit-reached"),
-        "unknown-event" => (StatusCode::UNPROCESSABLE_ENTITY, "unknown-event"),
-        "mixed-currencies" => (StatusCode::UNPROCESSABLE_ENTITY, "mixed-currencies"),
-        // The price does not fit 63 bits.
-        "invalid-request" => (StatusCode::BAD_REQUEST, "invalid-request"),
-        _ => (StatusCode::UNPROCESSABLE_ENTITY, "purchase-refused"),
-    };
-    let problem = Problem::new(status, slug).detail(&why.detail);
-    why.members.iter().fold(problem, |problem, (name, value)| problem.with(name, value))
-}
 
 /// Sends the stored answer, byte for byte, and marks it if it is sent again.
 pub(super) fn stored(purchase: Purchase, replayed: bool) -> Response {
@@ -74,10 +37,6 @@ pub(super) fn stored(purchase: Purchase, replayed: bool) -> Response {
 
 pub(super) fn location(id: &PurchaseId) -> HeaderValue {
     HeaderValue::try_from(path(id)).expect("an id is visible ASCII")
-}
-
-fn path(id: &PurchaseId) -> String {
-    format!("/v1/purchases/{id}")
 }
 
 impl From<CheckoutError> for Problem {

@@ -5,7 +5,7 @@ use service_kit::Problem;
 use testkit::check_documented;
 use ticketing_types::PurchaseId;
 
-use super::answer::problem_of;
+use crate::domain::answer::problem_of;
 use crate::domain::buy::CheckoutError;
 use crate::domain::saga::Rejection;
 

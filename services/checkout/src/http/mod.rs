@@ -1,6 +1,7 @@
 //! Checkout's routes: parses requests and answers them.
 
-pub(crate) mod answer;
+mod answer;
+mod counts;
 #[cfg(test)]
 mod documented;
 mod order;
@@ -29,5 +30,8 @@ pub(crate) fn routes() -> OpenApiRouter<Checkout> {
         .routes(routes!(purchases::cancel))
         .routes(routes!(purchases::records))
         .routes(routes!(purchases::audit_ids))
+        .routes(routes!(counts::pending))
+        .routes(routes!(counts::repeated))
+        .routes(routes!(counts::terms))
         .routes(routes!(section::row))
 }

@@ -4,6 +4,7 @@
 //! `audit.rs` what the audit reads.
 
 mod audit;
+mod counts;
 mod drivers;
 
 use std::sync::Arc;
@@ -71,8 +72,11 @@ impl Store {
 
     /// Inserts a new purchase without a lock. `false` if its charge strategy allows one purchase per key, and there is one.
     pub async fn insert(&self, purchase: &Purchase) -> sqlx::Result<bool> {
-        let rule =
-            if purchase.terms.charge_strategy.promises() { WriteRule::Conditional } else { WriteRule::Plain };
+        let rule = if purchase.terms.charge_strategy.never_charges_twice() {
+            WriteRule::Conditional
+        } else {
+            WriteRule::Plain
+        };
         self.insert_under(rule, purchase).await
     }
 
@@ -109,10 +113,11 @@ impl Store {
             .set("created_at", purchase.created_at)
             .set("updated_at", at);
         // If an earlier try has inserted this purchase, either the fence or the primary key refuses it.
-        match fence::claim(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
-            Ok(false) => Ok(self.get(id).await?.is_some()),
+        match fence::write(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
+            Ok(fence::Write::Saved) => Ok(true),
+            Ok(fence::Write::Refused) => Ok(self.get(id).await?.is_some()),
             Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(true),
-            inserted => inserted,
+            Err(error) => Err(error),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Captures the money of purchases that are sold: one call to billing for all that wait.
 //!
-//! Their buyers have their answers already. A purchase that this worker cannot finish is left to the recovery worker, which
-//! repeats the capture alone.
+//! Their buyers have their answers already. A purchase that this worker cannot finish is left to
+//! the recovery worker, which repeats the capture alone.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::domain::Checkout;
+use crate::domain::driver::Save;
 use crate::domain::purchase::Purchase;
 use crate::domain::saga::Outcome;
 
@@ -23,7 +24,8 @@ const BATCH_MAX: usize = 100;
 /// How long a call waits for more purchases.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
-/// The time from one call to the next, unless the next one is full. A call costs five statements, however few purchases it has.
+/// The time from one call to the next, unless the next one is full. A call costs five statements,
+/// however few purchases it has.
 const CALL_EVERY: Duration = Duration::from_millis(100);
 
 /// Works until the shutdown, and then captures what is left.
@@ -77,17 +79,21 @@ impl Checkout {
                 purchase.saga.record(Outcome::Done { amount: None, tickets: Vec::new() });
             }
         }
-        join_all(purchases.iter_mut().map(async |purchase| {
-            let is_saved = purchase.saga.is_over()
-                && self.save(purchase).await.unwrap_or_else(|error| {
+        join_all(purchases.iter_mut().map(|purchase| self.save_or_give_up(purchase))).await;
+    }
+
+    /// Saves a purchase whose money is captured. Leaves any other one to the recovery worker.
+    async fn save_or_give_up(&self, purchase: &mut Purchase) {
+        if purchase.saga.is_over() {
+            match self.save_progress(purchase).await {
+                Ok(Save::Written) => return,
+                Ok(Save::TakenOver) => {}
+                Err(error) => {
                     tracing::warn!(purchase.id = %purchase.id, %error, "a captured purchase cannot be saved");
-                    false
-                });
-            if !is_saved {
-                // Leaves the purchase to the recovery worker, unless another driver has claimed it.
-                self.store.give_up(purchase).await;
+                }
             }
-        }))
-        .await;
+        }
+        // This changes nothing if another driver has taken the purchase over.
+        self.store.give_up(purchase).await;
     }
 }

@@ -76,7 +76,7 @@ impl Recovery {
             tracing::info!(purchase.id = %id, step = ?purchase.saga.state(), "continues an unfinished purchase");
             let checkout = self.checkout.clone();
             self.drives.spawn(async move {
-                checkout.drive(&mut purchase, CallContext::default(), Instant::now()).await;
+                checkout.drive_purchase(&mut purchase, CallContext::default(), Instant::now()).await;
             });
             continued += 1;
         }

@@ -3,7 +3,6 @@
 //! This is step 3 of the critical section (`place.rs`). It is pure: it uses only what the section has read.
 
 use ticketing_types::inventory::ShortLine;
-use ticketing_types::stepping::Step;
 use ticketing_types::{EventId, Money};
 
 use super::error::InventoryError;
@@ -20,7 +19,8 @@ pub(crate) struct Stock {
     pub(crate) fencing_token: i64,
     /// Seats of this event that the buyer holds or owns; 0 if the event has no limit.
     pub(crate) held_or_owned: i64,
-    /// Whether seats may become free again, from a placed hold or a cancelled purchase. Always `false` if enough are free.
+    /// Whether seats may become free again, from a placed hold or a cancelled purchase. Always
+    /// `false` if enough are free.
     pub(crate) may_return: bool,
     /// Whether the id of the hold is in use.
     pub(crate) hold_exists: bool,
@@ -30,11 +30,6 @@ impl Stock {
     /// Whether no seat is free, and none can become free.
     fn is_sold_out_forever(&self) -> bool {
         self.available == 0 && !self.may_return
-    }
-
-    /// Describes this read for a breakpoint.
-    pub(crate) fn step(&self) -> Step {
-        Step::ReadStock { available: self.available, version: self.version }
     }
 }
 
@@ -50,13 +45,15 @@ pub(crate) struct CartEvent<'a> {
 pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, InventoryError> {
     let short = short_lines(cart);
 
-    // 1. If all events are sold out forever, no other reason counts. Checkout remembers such events and answers "sold out"
-    //    itself, without knowing prices or limits (its `domain/sold_out.rs`). Both services must give the same answer.
+    // 1. If all events are sold out forever, no other reason counts. Checkout remembers such events
+    //    and answers "sold out" itself, without knowing prices or limits (its
+    //    `domain/sold_out.rs`). Both services must give the same answer.
     if cart.iter().all(|event| event.stock.is_sold_out_forever()) {
         return Err(InventoryError::SoldOut(short));
     }
 
-    // 2. The price and the limit per buyer come before missing seats, because waiting for seats would not help this buyer.
+    // 2. The price and the limit per buyer come before missing seats, because waiting for seats
+    //    would not help this buyer.
     let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
     cart.iter().try_for_each(check_limit)?;
 

@@ -45,3 +45,17 @@ pub(crate) enum InventoryError {
     #[error(transparent)]
     Database(#[from] sqlx::Error),
 }
+
+/// Why a request has not placed a new hold.
+#[derive(Debug)]
+pub(super) enum NotPlaced {
+    /// An earlier request has used the hold's id, so this one is probably its retry. Nothing was written.
+    IdInUse,
+    Failed(InventoryError),
+}
+
+impl<E: Into<InventoryError>> From<E> for NotPlaced {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}

@@ -1,8 +1,9 @@
 //! Ends holds: a hold is confirmed, released or expires, each exactly once.
 //!
-//! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the seats. Releasing
-//! adds to `available` in the same transaction that ends the hold. It also raises the version. So a write that compares the
-//! version cannot overwrite the returned seats: it is refused, and its request reads again.
+//! None of this takes a lock. Confirming does not change `available`, because the hold has already
+//! taken the seats. Releasing adds to `available` in the same transaction that ends the hold. It
+//! also raises the version. So a write that compares the version cannot overwrite the returned
+//! seats: it is refused, and its request reads again.
 
 use ticketing_types::inventory::{ConfirmedHold, HoldStatus};
 use ticketing_types::{CallContext, HoldId, Strategy};
@@ -44,13 +45,14 @@ impl Inventory {
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
             Some(HoldStatus::Closed | HoldStatus::Released | HoldStatus::Expired) => Ok(()),
-            // This read is older than the write above. The hold may be sold, so checkout must not void its payment.
+            // This read is older than the write above. The hold may be sold, so checkout must not
+            // void its payment.
             Some(HoldStatus::Placed) | None => Err(service_db::out_of_date().into()),
         }
     }
 
-    /// Cancels the tickets of a hold: they no longer count against the buyer's limit. Their seats return to the events that
-    /// sell them again, as those of a released hold do.
+    /// Cancels the tickets of a hold: they no longer count against the buyer's limit. Their seats
+    /// return to the events that sell them again, as those of a released hold do.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId) -> Result<(), InventoryError> {
         match self.store.cancel_tickets(id, store::now()).await? {
             true => Ok(()),

@@ -3,17 +3,24 @@
 //! | module | what it contains |
 //! |---|---|
 //! | [`place`] | places a hold: the critical section of the laboratory |
-//! | [`request`] | a request for a hold, and its retries |
-//! | [`waiting`] | waits for the lock while the cart has a chance |
+//! | [`request`] | a request for a hold |
+//! | [`retry`] | gives a retry the hold of its first request |
+//! | [`waiting`], [`waiters`] | waits for the lock while seats are free |
+//! | [`read`] | reads the stock of a cart |
 //! | [`cart`] | decides whether a cart can be held, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
+//! | [`stepping`] | a request that the presenter runs step by step |
 //! | [`error`] | why a request failed |
 
 pub(crate) mod cart;
 pub(crate) mod error;
 pub(crate) mod holds;
 pub(crate) mod place;
+mod read;
 pub(crate) mod request;
+pub(crate) mod retry;
+mod stepping;
+pub(crate) mod waiters;
 pub(crate) mod waiting;
 
 use std::time::Duration;
@@ -28,7 +35,7 @@ use crate::store::Store;
 pub(crate) struct Inventory {
     pub(crate) store: Store,
     pub(crate) guards: Guards,
-    pub(crate) waiters: waiting::Waiters,
+    pub(crate) waiters: waiters::Waiters,
     pub(crate) faults: Faults,
     pub(crate) settings: Settings,
     pub(crate) tasks: Tasks,

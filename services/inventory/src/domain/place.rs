@@ -1,8 +1,9 @@
 //! Places a hold: the critical section of inventory.
 //!
-//! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and both get a ticket. The
-//! section is the same under every strategy. What differs is the lock around it, and what the write checks:
-//! `store/section.rs` has that SQL. The breakpoints do nothing unless the page runs this request step by step.
+//! Two buyers want the last seat. Both read "1 seat is free", both write "0 seats are free", and
+//! both get a ticket. The section is the same under every strategy. What differs is the lock around
+//! it, and what the write checks: `store/section.rs` has that SQL. The breakpoints do nothing
+//! unless the page runs this request step by step.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,20 +16,22 @@ use ticketing_types::{EventId, SectionTimings};
 use tracing::{Instrument as _, debug_span};
 
 use super::cart::{self, CartEvent};
-use super::error::InventoryError;
-use super::request::{HoldRequest, Placed};
+use super::error::{InventoryError, NotPlaced};
+use super::request::HoldRequest;
+use super::stepping::{step_of_read, step_of_write};
 use super::{CRITICAL_SECTION, Inventory};
-use crate::store::{HoldWrite, statement};
+use crate::store::{HoldWrite, now, statement};
 
 impl Inventory {
     /// Holds all seats of the cart or none.
-    pub(super) async fn place(&self, request: Arc<HoldRequest>) -> Result<Placed, InventoryError> {
+    pub(super) async fn place(&self, request: Arc<HoldRequest>) -> Result<HoldView, NotPlaced> {
         let deadline = Instant::now() + self.settings.lock_wait;
 
         // 1. Lock the events of the cart. The lock ends when `entry` is dropped.
-        let Some(entry) = self.lock(&request, deadline).await? else { return Ok(Placed::IdInUse) };
+        let entry = self.lock(&request, deadline).await?;
 
-        // The rest has its own task. A client that disconnects must not end the lock while a commit is on its way.
+        // The rest has its own task. A client that disconnects must not end the lock while a commit
+        // is on its way.
         let this = self.clone();
         let section = async move { this.section(entry, &request, deadline).await };
         self.tasks.finish(section.instrument(debug_span!("critical section"))).await
@@ -39,40 +42,43 @@ impl Inventory {
         mut entry: Entry,
         request: &HoldRequest,
         deadline: Instant,
-    ) -> Result<Placed, InventoryError> {
+    ) -> Result<HoldView, NotPlaced> {
         let (context, sql) = (&request.context, Some(statement(entry.rule)));
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
         loop {
             // 2. Read the stock. `row` and `advisory` do so in the transaction that has their lock.
             let mut tx = entry.transaction().await?;
-            let Some(cart) = self.read(request, tx.as_mut()).await? else { return Ok(Placed::IdInUse) };
+            let cart = self.read_cart(request, tx.as_mut()).await?;
+            // The presenter's page shows one event of the cart: the first.
             let (read_at, first) = (Utc::now(), &cart[0]);
-            entry.breakpoint_with(context, first.stock.step(), sql).await;
+            entry.breakpoint_with(context, step_of_read(&first.stock), sql).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.
             let price = cart::price_if_available(&cart)?;
+            // An experiment can delay or pause the request here, to make that race likely.
             let fault = self.faults.at(CRITICAL_SECTION, context).scope(first.id.as_str());
             entry.between_read_and_write(fault).await?;
 
             // 4. Write. Only the write can notice that the stock has changed since the read.
-            let hold = request.hold(price, self.settings.hold_ttl);
+            let hold = request.hold(price, now() + request.ttl().unwrap_or(self.settings.hold_ttl));
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
             entry.after_write(matches!(write, HoldWrite::StaleToken(_) | HoldWrite::StockChanged));
-            entry.breakpoint_with(context, write.step(), sql).await;
+            entry.breakpoint_with(context, step_of_write(&write), sql).await;
             match write {
-                HoldWrite::Written => return Ok(Placed::New(with_timings(hold, &entry, first, read_at))),
-                HoldWrite::IdInUse => return Ok(Placed::IdInUse),
+                HoldWrite::Written => return Ok(with_timings(hold, &entry, first, read_at)),
+                HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),
                 // This process was paused, and the next holder of the lock has written.
                 HoldWrite::StaleToken(event_id) => return Err(self.refuse_late_write(&event_id).await),
-                // A request that has lost its lock must not try again: it would read and write without a lock.
+                // A request that has lost its lock must not try again: it would read and write
+                // without a lock.
                 HoldWrite::StockChanged if entry.is_lost() => {
                     return Err(self.refuse_late_write(first.id).await);
                 }
                 // Read again after a short pause, until the deadline.
                 HoldWrite::StockChanged => {
                     if !attempts.again().await {
-                        return Err(InventoryError::Contended);
+                        return Err(InventoryError::Contended.into());
                     }
                 }
             }
@@ -80,12 +86,12 @@ impl Inventory {
     }
 
     /// Counts the write of a holder that had lost its lock, for the audit.
-    async fn refuse_late_write(&self, event_id: &EventId) -> InventoryError {
+    async fn refuse_late_write(&self, event_id: &EventId) -> NotPlaced {
         tracing::warn!(event.id = %event_id, "the write of a holder that had lost its lock was refused");
         if let Err(error) = self.store.count_refused_token(event_id).await {
             tracing::error!(%error, event.id = %event_id, "a refused token could not be counted");
         }
-        InventoryError::StaleToken(event_id.clone())
+        InventoryError::StaleToken(event_id.clone()).into()
     }
 }
 

@@ -12,6 +12,7 @@ use tracing::Span;
 
 use super::AppState;
 use crate::domain::request::HoldRequest;
+use crate::domain::retry::Placed;
 
 /// Hold all seats of a cart for a limited time, or none.
 #[utoipa::path(
@@ -39,9 +40,10 @@ pub(super) async fn place(
     let span = Span::current();
     span.record("hold.id", id.as_str());
     span.record("strategy", strategy.name());
-    let (hold, is_new) = state.inventory.place_hold(HoldRequest { id, body, strategy, context }).await?;
-    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(hold)))
+    match state.inventory.place_hold(HoldRequest { id, body, strategy, context }).await? {
+        Placed::Now(hold) => Ok((StatusCode::CREATED, Json(hold))),
+        Placed::Before(hold) => Ok((StatusCode::OK, Json(hold))),
+    }
 }
 
 /// Turn a hold into tickets.

@@ -9,10 +9,12 @@
 //! | [`cancel`] | cancels tickets |
 //! | [`events`] | events |
 //! | [`audit`] | what the audit reads |
+//! | [`counts`] | what the metrics read |
 
 mod audit;
 mod cancel;
 mod confirm;
+mod counts;
 mod events;
 mod release;
 mod section;

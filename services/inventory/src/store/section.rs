@@ -1,36 +1,41 @@
 //! The write of the critical section: takes the seats from the stock, and inserts the hold.
 //!
-//! One `update` decides whether a buyer gets the seats. There are four of them, one for each [`WriteRule`]. If it changes the
-//! event's row, the hold is inserted in the same transaction. `stock.rs` has the read that comes before.
+//! One `update` decides whether a buyer gets the seats. There are four of them, one for each
+//! [`WriteRule`]. If it changes the event's row, the hold is inserted in the same transaction.
+//! `stock.rs` has the read that comes before.
 //!
-//! Every write adds one to the row's `version`. So the correct strategies notice each other's writes, and can sell the same
-//! event at the same time (decision 0013).
+//! Every write adds one to the row's `version`. So the correct strategies notice each other's
+//! writes, and can sell the same event at the same time (decision 0013).
+//!
+//! The rare writes that need several statements are in `section/transaction.rs`.
 
-use futures::TryFutureExt as _;
+mod transaction;
+
 use guard::WriteRule;
-use service_db::{ConditionalWrite, Ended, NewRow, Tx, in_time, with_reader, with_writer};
+use service_db::{ConditionalWrite, NewRow, Tx, with_reader, with_writer};
 use ticketing_types::inventory::HoldView;
-use ticketing_types::stepping::Step;
 use ticketing_types::{EventId, HoldTtlMs};
 
 use super::{Store, now};
 use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
-/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`: trusts the read. If another request has sold a seat since, this
-/// overwrites that sale, and the seat is sold again.
+/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`: trusts the read. If another request
+/// has sold a seat since, this overwrites that sale, and the seat is sold again.
 const PLAIN: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id";
 
-/// `raft`. The token refuses a paused holder that writes *after* its successor. The version covers the other
-/// order: the paused holder writes *first*, while its token is still the newest, and the successor must read again. It also
-/// notices the writes that take no lock, such as a released hold.
+/// `raft`. The token refuses a paused holder that writes *after* its successor. The version covers
+/// the other order: the paused holder writes *first*, while its token is still the newest, and the
+/// successor must read again. It also notices the writes that take no lock, such as a released
+/// hold.
 const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
 
-/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `raft-global`: the read is still true if no request has written since.
+/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `raft-global`: the read is still true if no
+/// request has written since.
 const COMPARE_VERSION: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id and version = $version_read";
@@ -53,15 +58,12 @@ pub(crate) enum HoldWrite {
     StockChanged,
 }
 
-impl HoldWrite {
-    /// Describes this write for a breakpoint.
-    pub(crate) fn step(&self) -> Step {
-        match self {
-            Self::Written => Step::Written,
-            Self::StaleToken(_) => Step::RefusedToken,
-            Self::IdInUse | Self::StockChanged => Step::RefusedChange,
-        }
-    }
+/// A hold to insert, the request for it, and what its write must check.
+#[derive(Clone, Copy)]
+struct NewHold<'a> {
+    rule: WriteRule,
+    request: &'a HoldRequest,
+    hold: &'a HoldView,
 }
 
 /// What the `update`s of a cart have done.
@@ -83,12 +85,13 @@ impl Store {
         cart: &[CartEvent<'_>],
         locked: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
+        let new = NewHold { rule, request, hold };
         let seats = match cart {
-            // The usual case. It has nothing to roll back, and saves the round trips of `begin` and `commit`.
+            // The usual case: one event, and one statement. It saves the round trips of `begin` and `commit`.
             [event] if locked.is_none() && limit_to_recheck(rule, event).is_none() => {
-                self.write_in_one_statement(rule, request, hold, event).await
+                self.write_in_one_statement(new, event).await
             }
-            _ => self.write_in_transaction(rule, request, hold, cart, locked).await,
+            _ => self.write_in_transaction(new, cart, locked).await,
         };
         match seats {
             Ok(Seats::Taken) => Ok(HoldWrite::Written),
@@ -100,54 +103,12 @@ impl Store {
 
     async fn write_in_one_statement<'a>(
         &self,
-        rule: WriteRule,
-        request: &HoldRequest,
-        hold: &HoldView,
+        new: NewHold<'_>,
         event: &CartEvent<'a>,
     ) -> sqlx::Result<Seats<'a>> {
-        let write = take_seats(rule, event).then_insert(rows_of_hold(rule, request, hold));
+        let write = take_seats(new.rule, event).then_insert(rows_of_hold(new));
         let is_written = write.commit(&self.db).await?;
         Ok(if is_written { Seats::Taken } else { Seats::Refused(event.id) })
-    }
-
-    async fn write_in_transaction<'a>(
-        &self,
-        rule: WriteRule,
-        request: &HoldRequest,
-        hold: &HoldView,
-        cart: &[CartEvent<'a>],
-        locked: Option<Tx>,
-    ) -> sqlx::Result<Seats<'a>> {
-        let write_cart = |mut tx: Tx| async move {
-            let mut hold_rows = rows_of_hold(rule, request, hold);
-            // Every cart is sorted by event id, so two transactions lock their rows in the same order and cannot deadlock.
-            for event in cart {
-                // The hold's rows are inserted with the first event's update, which saves a round trip. Then `hold_rows` is empty.
-                let is_written =
-                    take_seats(rule, event).then_insert(hold_rows.drain(..)).run(&mut tx).await?;
-                if !is_written || self.exceeds_limit(rule, request, event, &mut tx).await? {
-                    return Ok(tx.rollback(Seats::Refused(event.id)));
-                }
-            }
-            Ok(tx.commit(Seats::Taken))
-        };
-        match locked {
-            Some(tx) => in_time(write_cart(tx)).and_then(Ended::finish).await,
-            None => self.db.write(write_cart).await,
-        }
-    }
-
-    /// Counts the buyer's seats again after the write. The write has locked the event's row, so this count stays true.
-    async fn exceeds_limit(
-        &self,
-        rule: WriteRule,
-        request: &HoldRequest,
-        event: &CartEvent<'_>,
-        tx: &mut Tx,
-    ) -> sqlx::Result<bool> {
-        let Some(limit) = limit_to_recheck(rule, event) else { return Ok(false) };
-        let stock = self.read_stock(event.id, 0, &request.body.buyer, &request.id, Some(tx)).await?;
-        Ok(stock.is_some_and(|stock| stock.held_or_owned > limit))
     }
 
     /// Finds out which condition has refused a write. The `update` only reports that it has changed no row.
@@ -196,7 +157,8 @@ fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
 }
 
 /// Returns the row of a hold, and one for each line of its cart.
-fn rows_of_hold(rule: WriteRule, request: &HoldRequest, hold: &HoldView) -> Vec<NewRow> {
+fn rows_of_hold(new: NewHold<'_>) -> Vec<NewRow> {
+    let NewHold { rule, request, hold } = new;
     let row = NewRow::of("hold")
         .set("hold_id", hold.id.as_str())
         .set("status", "placed")
@@ -218,8 +180,8 @@ fn rows_of_hold(rule: WriteRule, request: &HoldRequest, hold: &HoldView) -> Vec<
     [row].into_iter().chain(lines).collect()
 }
 
-/// Returns the limit per buyer if it must be checked again after the write. [`CONDITIONAL`] compares no version, so it does not
-/// notice that the same buyer got another hold since the read.
+/// Returns the limit per buyer if it must be checked again after the write. [`CONDITIONAL`]
+/// compares no version, so it does not notice that the same buyer got another hold since the read.
 fn limit_to_recheck(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
     event.stock.max_per_buyer.filter(|_| rule == WriteRule::Conditional)
 }

@@ -158,7 +158,7 @@ impl<'a> Case<'a> {
     /// Compares what checkout has asked for with what billing has stored.
     fn compare_requests(&self) -> Agreement {
         let (rows, strategy) = (self.payments.len(), self.details.charge_strategy);
-        if rows > 1 && strategy.promises() {
+        if rows > 1 && strategy.never_charges_twice() {
             return Err(format!("billing has {rows} payments for it, although {strategy} allows one"));
         }
         for request in self.payments.iter().filter_map(|(_, details)| details.request.as_ref()) {

@@ -1,4 +1,14 @@
 //! The rules of the stage, without I/O.
+//!
+//! | module | what it is about |
+//! |---|---|
+//! | [`scene`] | two purchases that the presenter runs step by step |
+//! | [`round`] | a crowd of simulated buyers, and its result |
+//! | [`room`], [`tally`] | an event that is sold to the phones, and its seats that were sold twice |
+//! | [`poll`], [`audience`], [`ballots`] | a question to the phones, and their votes |
+//! | [`lab`] | an experiment of the workshop, as the page shows it |
+//! | [`sales`] | the latest purchases |
+//! | [`pages`] | which browser tabs have the page open |
 
 pub(crate) mod audience;
 mod ballots;
@@ -9,3 +19,4 @@ pub(crate) mod room;
 pub(crate) mod round;
 pub(crate) mod sales;
 pub(crate) mod scene;
+pub(crate) mod tally;

@@ -1,97 +1,38 @@
-//! Rooms: the events that the audience buys with phones.
+//! Chooses the strategies for a purchase in a room.
 //!
-//! The id of a room names its strategy: `room-none-…` is sold without a lock. Only the presenter can create events, so
-//! only the presenter decides this.
+//! A *room* is an event whose tickets the audience of a talk buys with their phones. The presenter
+//! wants to show it overselling, but a phone is not allowed to ask for an unsafe strategy. So the id
+//! of the event names the strategy: `room-none-42` is sold with `none`, which takes no lock. Only the
+//! presenter can create events, so only the presenter decides this.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use chrono::{DateTime, Utc};
-use serde::Serialize;
-use ticketing_types::checkout::PurchaseView;
-use ticketing_types::inventory::EventView;
-use ticketing_types::{Cart, ChargeStrategy, EventId, PurchaseId, Strategy};
-use utoipa::ToSchema;
+use ticketing_types::{Cart, ChargeStrategy, EventId, Strategy};
 
 /// The beginning of a room's id.
 pub(crate) const PREFIX: &str = "room-";
 
-/// The body of `GET /v1/room`. All phones get the same one, so it has no id of a purchase.
-#[derive(Debug, Clone, Serialize, ToSchema)]
-pub(crate) struct RoomView {
-    /// The newest room. Null if there is none, or if the stage was cleared after it was created.
-    pub(crate) event: Option<EventView>,
-    /// When the stage was last cleared.
-    pub(crate) cleared_at: Option<DateTime<Utc>>,
-    /// When the reading began.
-    pub(crate) read_at: DateTime<Utc>,
-    /// Whether the room's strategy promises that no seat is sold twice.
-    pub(crate) is_protected: bool,
-    /// How many tickets were compared. While this is less than `event.sold`, `repeated` may be incomplete.
-    pub(crate) counted: i64,
-    /// The seats that more than one purchase has taken.
-    pub(crate) repeated: Vec<Seat>,
-}
-
-/// A seat. A purchase takes the seat with the number `capacity − available_read + 1`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
-pub(crate) struct Seat {
-    number: i64,
-    /// How many purchases have taken it.
-    times: usize,
-}
-
-/// Counts the purchases of each seat of one room.
-#[derive(Debug, Default)]
-pub(crate) struct Tally {
-    purchases: BTreeSet<PurchaseId>,
-    pub(crate) tickets: i64,
-    by_seat: BTreeMap<i64, usize>,
-}
-
-impl Tally {
-    pub(crate) fn has(&self, id: &PurchaseId) -> bool {
-        self.purchases.contains(id)
-    }
-
-    /// Counts a purchase that has got its tickets.
-    pub(crate) fn add(&mut self, room: &EventView, purchase: PurchaseView) {
-        self.purchases.insert(purchase.id);
-        let lines = purchase.items.lines();
-        let in_room = lines.iter().filter(|line| line.event_id == room.id);
-        let quantity: i64 = in_room.map(|line| i64::from(line.quantity.get())).sum();
-        self.tickets += quantity;
-        // Of a cart with several events, only the number that was read for the first id is known.
-        let is_first = lines.iter().all(|line| line.event_id >= room.id);
-        if let Some(read) = purchase.timings.available_read.filter(|_| is_first) {
-            for ticket in 1..=quantity {
-                *self.by_seat.entry(room.capacity - read + ticket).or_default() += 1;
-            }
-        }
-    }
-
-    pub(crate) fn repeated(&self) -> Vec<Seat> {
-        let seats = self.by_seat.iter().map(|(&number, &times)| Seat { number, times });
-        seats.filter(|seat| seat.times > 1).collect()
-    }
-}
-
-/// Returns how a cart of rooms protects seats and money if the buyer does not say. `None` leaves both to checkout.
+/// Returns the strategy for the seats of a cart, and the one for its money.
+///
+/// A strategy applies to the whole cart, and a room must not make another event unsafe. So this returns
+/// `None` unless all events are rooms with the same strategy. Checkout then uses its defaults.
 pub(crate) fn strategies(cart: &Cart) -> Option<(Strategy, ChargeStrategy)> {
-    let seats = strategy(&cart.lines().first()?.event_id)?;
-    // One strategy protects the whole cart. So every event in it must be a room with this strategy.
-    if cart.lines().iter().any(|line| strategy(&line.event_id) != Some(seats)) {
-        return None;
-    }
-    // A room may oversell its own seats. But a buyer's idempotency key is valid for all events, so a weak charge strategy could
-    // charge twice for another event.
-    let implied = seats.default_charge_strategy();
-    Some((seats, if implied.promises() { implied } else { ChargeStrategy::Unique }))
+    let for_seats = strategy(&cart.lines().first()?.event_id)?;
+    let all_agree = cart.lines().iter().all(|line| strategy(&line.event_id) == Some(for_seats));
+    all_agree.then(|| (for_seats, safe_charge_strategy(for_seats)))
 }
 
-/// Returns the strategy that the id of a room names.
+/// Returns the strategy in an id of the form `room-<strategy>-<suffix>`; `None` for any other event.
 pub(crate) fn strategy(event: &EventId) -> Option<Strategy> {
-    let (name, _) = event.as_str().strip_prefix(PREFIX)?.rsplit_once('-')?;
+    let (name, _suffix) = event.as_str().strip_prefix(PREFIX)?.rsplit_once('-')?;
     name.parse().ok()
+}
+
+/// Returns a strategy that protects the money, even in a room that oversells.
+///
+/// A charge strategy protects the buyer's idempotency keys, which all events share. So an unsafe one
+/// could also cause a double charge outside the room.
+fn safe_charge_strategy(for_seats: Strategy) -> ChargeStrategy {
+    let usual = for_seats.default_charge_strategy();
+    if usual.never_charges_twice() { usual } else { ChargeStrategy::Unique }
 }
 
 #[cfg(test)]
@@ -111,7 +52,7 @@ mod tests {
             let (seats, money) =
                 of(&[&format!("room-{strategy}-1"), &format!("room-{strategy}-2")]).expect("rooms");
             assert_eq!(seats, strategy);
-            assert!(money.promises(), "{strategy}");
+            assert!(money.never_charges_twice(), "{strategy}");
         }
     }
 

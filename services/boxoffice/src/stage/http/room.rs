@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use service_kit::Problem;
 
-use crate::stage::domain::room::RoomView;
+use crate::stage::domain::tally::RoomView;
 use crate::stage::state::Stage;
 
 /// Show the sale for the phones, with the seats that were sold more than once.

@@ -14,7 +14,8 @@ use ticketing_types::{EventId, PurchaseId, Strategy};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
-use crate::stage::domain::room::{self, PREFIX, RoomView, Tally};
+use crate::stage::domain::room::{self, PREFIX};
+use crate::stage::domain::tally::{RoomView, Tally};
 use crate::state::AppState;
 
 const FRESH_FOR: Duration = Duration::from_millis(500);
@@ -82,7 +83,8 @@ impl Kept {
             // If this fails, `counted` shows it.
             _ = timeout(TIMEOUT, count(state, event, &mut self.tally)).await;
         }
-        let is_protected = self.event_id.as_ref().and_then(room::strategy).is_some_and(Strategy::promises);
+        let is_protected =
+            self.event_id.as_ref().and_then(room::strategy).is_some_and(Strategy::never_oversells);
         let (counted, repeated) = (self.tally.tickets, self.tally.repeated());
         Ok(RoomView { event, cleared_at, read_at, is_protected, counted, repeated })
     }

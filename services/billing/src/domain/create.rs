@@ -1,0 +1,60 @@
+//! Makes the first row of a payment, and saves it in the critical section (`begin.rs`).
+//!
+//! This file also handles the errors of that section, so that the section shows only the race.
+
+use chrono::{SubsecRound as _, Utc};
+use guard::fence;
+use ticketing_types::Money;
+use uuid::Uuid;
+
+use super::begin::Begun;
+use super::error::PaymentError;
+use super::payment::{Operation, Payment, Status};
+use super::payments::Request;
+
+impl Request {
+    /// Writes the first row of the payment, unless another request was first.
+    pub(super) async fn create_row(&self) -> Result<Begun, PaymentError> {
+        match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
+            Ok(begun) => Ok(begun),
+            // This request did not get the lock. If the payment exists, the request is a retry and
+            // needs none.
+            Err(error @ PaymentError::Guard(_)) => {
+                let rows = self.payments.store.find(&self.id).await?;
+                if rows.is_empty() { Err(error) } else { Ok(Begun::IdInUse) }
+            }
+            // The section's read may have added a row to the table `fence`, which no payment will use.
+            // Delete it in the background: the database may be down, and the answer should not wait.
+            Err(error) => {
+                let (db, id) = (self.payments.store.db.clone(), self.id.clone());
+                self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
+                Err(error)
+            }
+        }
+    }
+
+    /// Returns the row of a new payment. A void can arrive before the authorization that it cancels.
+    /// It then creates the row, without an amount, so that the late authorization is refused.
+    fn first_row(&self) -> Payment {
+        let (status, request) = match &self.operation {
+            Operation::Authorize(request) => (Status::Authorizing, Some(request)),
+            _ => (Status::Voiding, None),
+        };
+        let amount = request.map(|request| request.amount);
+        Payment {
+            attempt_id: Uuid::now_v7().to_string(),
+            payment_id: self.id.clone(),
+            buyer: request.map(|request| request.buyer.clone()),
+            card: request.map(|request| request.card),
+            amount_minor: amount.map(Money::amount_minor),
+            currency: amount.map(Money::currency),
+            status,
+            authorization_id: None,
+            captured_minor: 0,
+            refunded_minor: 0,
+            version: 0,
+            claimed_until: None,
+            created_at: Utc::now().trunc_subsecs(3),
+        }
+    }
+}

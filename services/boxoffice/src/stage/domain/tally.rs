@@ -1,0 +1,81 @@
+//! Finds the seats of a room that were sold more than once, so that the phones can show them.
+//!
+//! The shop does not number its seats, so the number comes from what a purchase has read. In a room
+//! with 10 seats, a purchase that read "10 are free" took seat 1. If two purchases both read "3 are
+//! free", both took seat 8.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, Utc};
+use serde::Serialize;
+use ticketing_types::PurchaseId;
+use ticketing_types::checkout::PurchaseView;
+use ticketing_types::inventory::EventView;
+use utoipa::ToSchema;
+
+/// The body of `GET /v1/room`. All phones get the same one, so it has no id of a purchase.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub(crate) struct RoomView {
+    /// The newest room. Null if there is none, or if the stage was cleared after it was created.
+    pub(crate) event: Option<EventView>,
+    /// When the stage was last cleared.
+    pub(crate) cleared_at: Option<DateTime<Utc>>,
+    /// When the reading began.
+    pub(crate) read_at: DateTime<Utc>,
+    /// Whether the room's strategy promises that no seat is sold twice.
+    pub(crate) is_protected: bool,
+    /// How many tickets were compared. While this is less than `event.sold`, `repeated` may be incomplete.
+    pub(crate) counted: i64,
+    /// The seats that more than one purchase has taken.
+    pub(crate) repeated: Vec<Seat>,
+}
+
+/// A seat. A purchase takes the seat with the number `capacity − available_read + 1`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+pub(crate) struct Seat {
+    number: i64,
+    /// How many purchases have taken it.
+    times: usize,
+}
+
+/// Counts the purchases of each seat of one room.
+#[derive(Debug, Default)]
+pub(crate) struct Tally {
+    purchases: BTreeSet<PurchaseId>,
+    pub(crate) tickets: i64,
+    by_seat: BTreeMap<i64, usize>,
+}
+
+impl Tally {
+    pub(crate) fn has(&self, id: &PurchaseId) -> bool {
+        self.purchases.contains(id)
+    }
+
+    /// Counts a purchase that has got its tickets.
+    pub(crate) fn add(&mut self, room: &EventView, purchase: PurchaseView) {
+        self.purchases.insert(purchase.id.clone());
+        let lines = purchase.items.lines();
+        let in_room = lines.iter().filter(|line| line.event_id == room.id);
+        let quantity: i64 = in_room.map(|line| i64::from(line.quantity.get())).sum();
+        self.tickets += quantity;
+        if let Some(read) = free_seats_read(room, &purchase) {
+            for ticket in 1..=quantity {
+                *self.by_seat.entry(room.capacity - read + ticket).or_default() += 1;
+            }
+        }
+    }
+
+    pub(crate) fn repeated(&self) -> Vec<Seat> {
+        let seats = self.by_seat.iter().map(|(&number, &times)| Seat { number, times });
+        seats.filter(|seat| seat.times > 1).collect()
+    }
+}
+
+/// Returns how many free seats of the room a purchase has read, if that is known.
+///
+/// A purchase reports one such number. If its cart has several events, the number belongs to the event
+/// whose id comes first in sorted order.
+fn free_seats_read(room: &EventView, purchase: &PurchaseView) -> Option<i64> {
+    let reported_event = purchase.items.lines().iter().map(|line| &line.event_id).min()?;
+    if *reported_event == room.id { purchase.timings.available_read } else { None }
+}

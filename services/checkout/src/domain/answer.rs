@@ -1,0 +1,71 @@
+//! Makes the answer that is stored with a purchase when it is sold or rejected.
+//!
+//! A retry must get the same answer as the first request, byte for byte. So the status code and the
+//! body are part of the purchase's row. They are made here, and not in a handler, because the recovery
+//! worker also ends purchases, without any request.
+
+use axum::http::StatusCode;
+use chrono::{DateTime, Utc};
+use service_kit::Problem;
+use ticketing_types::PurchaseId;
+use ticketing_types::checkout::PurchaseStatus;
+
+use super::Checkout;
+use super::purchase::Purchase;
+use super::saga::Rejection;
+
+impl Checkout {
+    /// Sets the answer of a purchase that is sold or rejected. The first answer stays, also if the
+    /// purchase is refunded later.
+    pub(super) fn set_answer(&self, purchase: &mut Purchase, at: DateTime<Utc>) {
+        if purchase.answer_status.is_some() || purchase.saga.status() == PurchaseStatus::Pending {
+            return;
+        }
+        purchase.timings.total_ms = (at - purchase.created_at).num_milliseconds().max(0) as f64;
+        // This field is the function `answer_of` below, unless a user of this crate has replaced it.
+        if let Some((status, body)) = (self.answer_of)(purchase) {
+            (purchase.answer_status, purchase.answer_body) = (Some(status.into()), Some(body));
+        }
+    }
+}
+
+/// Returns the status and the body for a purchase that is sold or rejected. A pending one has no
+/// answer yet, and a cancelled one got its answer when it was completed.
+pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
+    match purchase.saga.status() {
+        PurchaseStatus::Completed => {
+            let body =
+                serde_json::to_string(&purchase.view()).expect("a view is plain data with string keys");
+            Some((StatusCode::CREATED.as_u16(), body))
+        }
+        PurchaseStatus::Rejected => {
+            let problem = problem_of(purchase.saga.rejection()?);
+            let problem = problem.instance(path(&purchase.id)).with("purchase_id", &purchase.id);
+            Some((problem.status.as_u16(), problem.to_json().to_string()))
+        }
+        PurchaseStatus::Pending | PurchaseStatus::Cancelled => None,
+    }
+}
+
+/// Returns the buyer's error for a refusal of inventory or billing.
+pub(crate) fn problem_of(why: &Rejection) -> Problem {
+    let (status, slug) = match why.slug.as_str() {
+        "payment-declined" => (StatusCode::PAYMENT_REQUIRED, "payment-declined"),
+        "sold-out" => (StatusCode::CONFLICT, "sold-out"),
+        "hold-expired" => (StatusCode::CONFLICT, "hold-expired"),
+        "purchase-cancelled" => (StatusCode::CONFLICT, "purchase-cancelled"),
+        "limit-reached" => (StatusCode::UNPROCESSABLE_ENTITY, "limit-reached"),
+        "unknown-event" => (StatusCode::UNPROCESSABLE_ENTITY, "unknown-event"),
+        "mixed-currencies" => (StatusCode::UNPROCESSABLE_ENTITY, "mixed-currencies"),
+        // The price does not fit 63 bits.
+        "invalid-request" => (StatusCode::BAD_REQUEST, "invalid-request"),
+        _ => (StatusCode::UNPROCESSABLE_ENTITY, "purchase-refused"),
+    };
+    let problem = Problem::new(status, slug).detail(&why.detail);
+    why.members.iter().fold(problem, |problem, (name, value)| problem.with(name, value))
+}
+
+/// Returns the address at which the buyer finds a purchase.
+pub(crate) fn path(id: &PurchaseId) -> String {
+    format!("/v1/purchases/{id}")
+}

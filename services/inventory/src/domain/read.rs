@@ -1,0 +1,50 @@
+//! Reads the stock of a cart's events: step 2 of the critical section (`place.rs`).
+//!
+//! Each read also finds out whether the id of the hold is in use. Suppose that a request got the last
+//! seat, and its answer was lost. Its retry must get that hold, and not the answer "sold out".
+
+use service_db::Tx;
+use ticketing_types::EventId;
+
+use super::Inventory;
+use super::cart::{CartEvent, Stock};
+use super::error::{InventoryError, NotPlaced};
+use super::request::HoldRequest;
+
+impl Inventory {
+    /// Reads every event of the cart, in the order of their ids. Uses the transaction `tx` if there is one.
+    pub(super) async fn read_cart<'a>(
+        &self,
+        request: &'a HoldRequest,
+        mut tx: Option<&mut Tx>,
+    ) -> Result<Vec<CartEvent<'a>>, NotPlaced> {
+        let mut cart = Vec::new();
+        for (id, quantity) in request.body.items.by_event() {
+            let stock = self.read_event(request, id, quantity, tx.as_deref_mut()).await?;
+            // Other requests need not wait for the lock of an event that has no seats (`waiting.rs`).
+            if stock.available <= 0 {
+                self.waiters.notify_sold_out(id);
+            }
+            cart.push(CartEvent { id, quantity, stock });
+        }
+        Ok(cart)
+    }
+
+    async fn read_event(
+        &self,
+        request: &HoldRequest,
+        event_id: &EventId,
+        quantity: u32,
+        tx: Option<&mut Tx>,
+    ) -> Result<Stock, NotPlaced> {
+        match self.store.read_stock(event_id, quantity, &request.body.buyer, &request.id, tx).await? {
+            Some(stock) if stock.hold_exists => Err(NotPlaced::IdInUse),
+            Some(stock) => Ok(stock),
+            // An unknown event has no row, so this read says nothing about the hold's id.
+            None => match self.store.find_hold(&request.id).await? {
+                Some(_) => Err(NotPlaced::IdInUse),
+                None => Err(InventoryError::UnknownEvent(event_id.clone()).into()),
+            },
+        }
+    }
+}
