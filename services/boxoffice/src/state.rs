@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::domain::link::Link;
 use crate::domain::topology::Topology;
-use crate::upstream::{Instance, Upstream};
+use crate::upstream::{Backend, Upstream};
 
 /// Audits at the same time; each reads four databases.
 const AUDITS_MAX: usize = 4;
@@ -81,11 +81,11 @@ impl AppState {
     }
 
     /// The lock node that led at the last check.
-    pub(crate) fn leader(&self) -> Option<Arc<Instance>> {
+    pub(crate) fn leader(&self) -> Option<Arc<Backend>> {
         let cluster = &self.topology.borrow().cluster;
         let leader = cluster.leader?;
         let at = cluster.nodes.iter().position(|node| node.has_id(leader))?;
-        self.nodes.instances().get(at).cloned()
+        self.nodes.backends().get(at).cloned()
     }
 
     /// The service or lock cluster that the name of a fault point begins with.

@@ -39,7 +39,7 @@ pub(super) async fn order(
         Problem::not_found("the name of breakpoints begins with a service and a dot, as in inventory.ana")
     })?;
     let request = upstream::copy(request).await?;
-    let instances = service.instances();
+    let instances = service.backends();
     let calls = instances.iter().map(|instance| instance.send(&request, TIMEOUT));
     let mut steps = Vec::new();
     // An instance that is down gets no purchase.

@@ -61,7 +61,7 @@ pub(super) struct FaultsView {
 )]
 pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     let instances: Vec<_> =
-        state.services.iter().chain([&state.nodes]).flat_map(Upstream::instances).collect();
+        state.services.iter().chain([&state.nodes]).flat_map(Upstream::backends).collect();
     let calls = instances.iter().map(async |instance| {
         let response = instance.send(&Outgoing::get("/v1/faults"), TIMEOUT).await.ok();
         (
@@ -155,7 +155,7 @@ async fn send_to_all(
     };
     let request = upstream::copy(request).await?;
     let mut owners = stage.fault_owners().await;
-    let instances = upstream.instances();
+    let instances = upstream.backends();
     let calls =
         instances.iter().map(async |instance| (instance.url(), instance.send(&request, TIMEOUT).await));
     let (mut done, mut unreachable) = (None, Vec::new());

@@ -99,7 +99,7 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
     // The answer to `HEAD` would have no body to read.
     request.method = Method::GET;
     let leader = state.leader();
-    let mut nodes = state.nodes.instances();
+    let mut nodes = state.nodes.backends();
     nodes.sort_by_key(|node| leader.as_ref().is_none_or(|leader| leader.url() != node.url()));
     let mut causes = Vec::new();
     for node in nodes {

@@ -45,7 +45,7 @@ pub(super) async fn show(
     }
     let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
     let request = Outgoing::get(format!("/v1/cluster/log{query}"));
-    let responses = join_all(state.nodes.instances().iter().map(|node| node.send(&request, TIMEOUT))).await;
+    let responses = join_all(state.nodes.backends().iter().map(|node| node.send(&request, TIMEOUT))).await;
     let mut nodes: Vec<LogTail> = responses
         .iter()
         .flatten()

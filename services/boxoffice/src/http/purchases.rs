@@ -60,7 +60,8 @@ pub(super) async fn buy(
     let mut request = upstream::copy(request).await?;
 
     // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the sale for phones).
-    //    An invalid body is sent as it is, and checkout explains the error.
+    //    An invalid body is sent as it is, and checkout explains the error. Unknown fields, such as a misspelled one, are
+    //    no error: `ignored` collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
     if let Ok(Parsed(BuyTickets { items: cart, .. }, unknown_fields)) = extract::parse(&request.body) {
         stage.admit(&cart)?;

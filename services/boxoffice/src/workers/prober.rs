@@ -18,7 +18,7 @@ use service_kit::{NoResponse, Outgoing, repeat};
 
 use crate::domain::topology::{ClusterView, Health, NodeView, worth_showing};
 use crate::state::AppState;
-use crate::upstream::{Instance, Upstream};
+use crate::upstream::{Backend, Upstream};
 
 /// How long an instance may take to respond.
 const TIMEOUT: Duration = Duration::from_millis(2500);
@@ -26,15 +26,15 @@ const TIMEOUT: Duration = Duration::from_millis(2500);
 /// Probes until the front door stops.
 pub(crate) async fn run(state: AppState, every: Duration) {
     let state = &state;
-    let unknown = |node: &Arc<Instance>| NodeView { instance: node.view(), status: None, hosted_by: None };
-    change_nodes(state, |nodes| nodes.extend(state.nodes.instances().iter().map(unknown)));
+    let unknown = |node: &Arc<Backend>| NodeView { instance: node.view(), status: None, hosted_by: None };
+    change_nodes(state, |nodes| nodes.extend(state.nodes.backends().iter().map(unknown)));
     repeat(every, state.shutdown.clone(), move || probe_all(state, every)).await;
 }
 
 async fn probe_all(state: &AppState, every: Duration) -> Result<(), Infallible> {
-    let positions = || 0..state.nodes.instances().len();
+    let positions = || 0..state.nodes.backends().len();
     let checks = async {
-        let instances: Vec<_> = state.services.iter().flat_map(Upstream::instances).collect();
+        let instances: Vec<_> = state.services.iter().flat_map(Upstream::backends).collect();
         let probes = join_all(instances.iter().map(|instance| probe(instance)));
         tokio::join!(probes, join_all(positions().map(|at| probe_node(state, at))));
         if state.locks.receiver_count() > 0
@@ -54,14 +54,14 @@ async fn probe_all(state: &AppState, every: Duration) -> Result<(), Infallible> 
     }
     state.topology.send_modify(|topology| {
         topology.services = state.services.iter().map(|service| service.view()).collect();
-        for (view, node) in topology.cluster.nodes.iter_mut().zip(state.nodes.instances().iter()) {
+        for (view, node) in topology.cluster.nodes.iter_mut().zip(state.nodes.backends().iter()) {
             view.instance = node.view();
         }
     });
     Ok(())
 }
 
-async fn probe(instance: &Instance) {
+async fn probe(instance: &Backend) {
     let (health, detail) = match instance.send(&Outgoing::get("/readyz"), TIMEOUT).await {
         Ok(response) if response.status().is_success() => (Health::Up, None),
         Ok(response) => {
@@ -82,7 +82,7 @@ async fn probe(instance: &Instance) {
 
 /// Reads the status of a lock node, and probes it.
 async fn probe_node(state: &AppState, at: usize) {
-    let node = &state.nodes.instances()[at];
+    let node = &state.nodes.backends()[at];
     if read_status(state, at).await == Some(StatusCode::UNAUTHORIZED) {
         let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN";
         node.note(Health::Unready, Some(detail.to_owned()));
@@ -106,7 +106,7 @@ async fn read_status(state: &AppState, at: usize) -> Option<StatusCode> {
         status: Option<ClusterStatus>,
         hosted_by: Option<String>,
     }
-    let response = state.nodes.instances()[at].send(&Outgoing::get("/v1/cluster"), TIMEOUT).await.ok();
+    let response = state.nodes.backends()[at].send(&Outgoing::get("/v1/cluster"), TIMEOUT).await.ok();
     let answer = response.as_ref().and_then(|response| serde_json::from_slice(response.body()).ok());
     let Answer { status, hosted_by } = answer.unwrap_or_default();
     change_nodes(state, |nodes| {
@@ -129,7 +129,7 @@ fn change_nodes(state: &AppState, change: impl FnOnce(&mut Vec<NodeView>)) {
     });
 }
 
-async fn read_locks(leader: &Instance) -> Option<Vec<Lock>> {
+async fn read_locks(leader: &Backend) -> Option<Vec<Lock>> {
     let response = leader.send(&Outgoing::get("/v1/locks?limit=300"), TIMEOUT).await.ok()?;
     let list: LockList = serde_json::from_slice(response.body()).ok()?;
     Some(worth_showing(list.locks))

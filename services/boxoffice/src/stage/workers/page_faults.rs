@@ -37,7 +37,7 @@ pub(crate) async fn disarm(faults: &PageFaults, state: &AppState, is_chosen: imp
         owners.iter_mut().filter_map(|(point, owner)| is_chosen(owner).then(|| point.clone())).collect();
     for point in points {
         let request = Outgoing::new(Method::DELETE, format!("/v1/faults/{point}"));
-        let instances = state.upstream_of_fault(&point).map(Upstream::instances).unwrap_or_default();
+        let instances = state.upstream_of_fault(&point).map(Upstream::backends).unwrap_or_default();
         let responses = join_all(instances.iter().map(|instance| instance.send(&request, TIMEOUT))).await;
         let is_disarmed = responses.iter().all(|response| match response {
             Ok(response) => !response.status().is_server_error(),

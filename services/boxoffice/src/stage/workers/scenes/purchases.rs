@@ -141,7 +141,7 @@ impl Purchase {
             request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
             request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
             for instance in
-                service.instances().into_iter().filter(|instance| instance.health() != Health::Down)
+                service.backends().into_iter().filter(|instance| instance.health() != Health::Down)
             {
                 let request = request.clone();
                 calls.push(

@@ -1,0 +1,94 @@
+//! What passes the front door: the parts of a client's request that a service gets, and the headers that the client gets back.
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use reqwest::Url;
+use service_kit::extract::read_body;
+use service_kit::{Outgoing, Problem};
+use ticketing_types::context::new_traceparent;
+use ticketing_types::header::{
+    BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY, PAYMENT_KEY,
+    TRACEPARENT,
+};
+
+/// Request headers that the services read. The others are for this connection or for the front door.
+const REQUEST_HEADERS: [&str; 8] = [
+    "content-type",
+    IDEMPOTENCY_KEY,
+    LOCK_STRATEGY,
+    CHARGE_STRATEGY,
+    PAYMENT_KEY,
+    FAULT,
+    BREAKPOINTS,
+    TRACEPARENT,
+];
+/// Response headers that the services send to clients.
+const RESPONSE_HEADERS: [&str; 5] =
+    ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED];
+
+/// Copies a client's request: reads its body, and keeps the headers that are for the service.
+pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {
+    let (parts, body) = request.into_parts();
+    let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
+    // The front door checked this path. A URL with `..` or `\` would reach another one at the service.
+    let url = Url::parse(&format!("http://instance{target}"));
+    if url.is_ok_and(|url| url.path() != parts.uri.path()) {
+        return Err(Problem::not_found(format!("there is nothing at {}", parts.uri.path())));
+    }
+    let mut headers = only(&parts.headers, &REQUEST_HEADERS);
+    // The trace begins here, so that a copy for another instance has the same one.
+    let trace = || HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
+    headers.entry(TRACEPARENT).or_insert_with(trace);
+    Ok(Outgoing { method: parts.method, target, headers, body: read_body(body).await? })
+}
+
+/// Returns those headers of a service's response that are for the client.
+pub(super) fn headers_for_client(headers: &HeaderMap) -> HeaderMap {
+    only(headers, &RESPONSE_HEADERS)
+}
+
+fn only(headers: &HeaderMap, names: &[&'static str]) -> HeaderMap {
+    let values =
+        |name| headers.get_all(name).iter().map(move |value| (HeaderName::from_static(name), value.clone()));
+    names.iter().copied().flat_map(values).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+
+    use super::*;
+
+    fn request(path: &str) -> Request {
+        let request =
+            Request::builder().uri(path).header("connection", "keep-alive, x-mine").header("x-mine", "1");
+        let request = request.header("authorization", "Bearer presenter").header("lock-strategy", "raft");
+        request.body(Body::from("hello")).expect("a request")
+    }
+
+    #[tokio::test]
+    async fn a_copy_has_only_the_headers_that_the_services_read() {
+        let copy = copy(request("/v1/events?limit=1")).await.expect("small");
+        assert_eq!(
+            copy.headers.keys().map(HeaderName::as_str).collect::<Vec<_>>(),
+            ["lock-strategy", "traceparent"]
+        );
+        assert_eq!((copy.target.as_str(), &copy.body[..]), ("/v1/events?limit=1", &b"hello"[..]));
+    }
+
+    #[tokio::test]
+    async fn a_path_that_would_change_on_the_way_is_refused() {
+        for path in
+            ["/v1/events/..", "/v1/events/%2e%2e", "/v1/purchases/..\\x/cancel", "/v1/purchases/./cancel"]
+        {
+            assert_eq!(copy(request(path)).await.expect_err(path).slug, "not-found", "{path}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_over_64_kib_is_refused() {
+        let body = Body::from(vec![b' '; 64 * 1024 + 1]);
+        let request = Request::builder().uri("/").body(body).expect("a request");
+        assert_eq!(copy(request).await.expect_err("too large").slug, "body-too-large");
+    }
+}
