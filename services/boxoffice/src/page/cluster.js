@@ -9,6 +9,8 @@ import { judgeCluster } from "./verdicts.js";
 import { ifEnglish, t } from "./words.js";
 
 const HEALTH = { up: ["good", "up"], unready: ["unsure", "not ready"], down: ["bad", "down"] };
+/** A service with more instances has no room for a lamp for each. */
+const LAMPS_MAX = 8;
 const cards = new Map();
 let topology;
 let isLive = false;
@@ -56,7 +58,7 @@ export function show() {
   // Without a majority, the list of locks cannot be read and is out of date.
   byId("locks").hidden = look !== "good";
   chip("leader", look, look === "good" ? t("node {0} leads in term {1}", leader, term) : words);
-  const isWell = look === "good" && up > 0 && up === all.length;
+  const isWell = look === "good" && up > 0 && up === all.length && services.every(({ instances }) => instances.length > 0);
   chip("instances", isWell ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));
   if (isWell && !wasWell) dismiss("outage");
   wasWell = isWell;
@@ -79,13 +81,24 @@ function showNode({ status, hosted_by: host }, id, now) {
   say(details, status ? `${t("term {0}", status.term)} · ${t("{0} waiting", status.waiters)}` : "–");
 }
 
-function serviceLine({ name, instances }) {
-  const lamps = instances.map(({ health, url, detail }) => {
-    const [look, words] = HEALTH[health];
-    const title = `${url} ${ifEnglish(detail) ?? ""}`.trim();
-    return make("span", { class: `lamp ${look}`, title }, health === "up" ? "●" : "○", make("span", { class: "sr" }, t(words)));
-  });
+function serviceLine({ name, instances, detail: whyNone }) {
+  const lampOf = ({ health, url, instance, detail }) => lamp(health, `${instance ?? ""} ${url} ${ifEnglish(detail) ?? ""}`.trim());
+  const lamps = instances.length > LAMPS_MAX ? countedLamps(instances) : instances.map(lampOf);
+  if (!lamps.length) lamps.push(make("span", { class: "lamp bad", title: ifEnglish(whyNone) ?? "" }, t("no instance")));
   return make("li", {}, name, ...lamps);
+}
+
+/** Returns one lamp for each health, with the number of its instances. */
+function countedLamps(instances) {
+  return Object.keys(HEALTH).flatMap((health) => {
+    const names = instances.filter((it) => it.health === health).map(({ instance, url }) => instance ?? url);
+    return names.length ? [lamp(health, names.join(", "), `${names.length} × `)] : [];
+  });
+}
+
+function lamp(health, title, count = "") {
+  const [look, words] = HEALTH[health];
+  return make("span", { class: `lamp ${look}`, title }, count + (health === "up" ? "●" : "○"), make("span", { class: "sr" }, t(words)));
 }
 
 /** Shows each lock with its holder and its queue. */

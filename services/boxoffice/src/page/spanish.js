@@ -93,6 +93,7 @@ export const STAGE = {
   "token {0}": "token {0}",
   "node {0} leads in term {1}": "líder: nodo {0}, mandato {1}",
   "electing a leader…": "eligiendo líder…",
+  "no instance": "sin instancias",
   "{0} of {1} instances ready": "{0} de {1} instancias listas",
   "live": "en vivo",
   "reconnecting…": "reconectando…",

@@ -6,7 +6,7 @@ import { arrow, audited, box, disc, group, icon, line, moved, picture, text, wid
 
 /**
  * @typedef {"checkout" | "inventory" | "billing" | "cluster"} Place
- * @typedef {{ services: { name: string, instances: unknown[] }[], cluster: { nodes: { hosted_by?: string }[] } }} Topology
+ * @typedef {{ services: { name: string, instances: { health: string }[] }[], cluster: { nodes: { hosted_by?: string }[] } }} Topology
  * @typedef {{ eventId: string, sold: number, charged: number, ms: number }} Bought a purchase that has ended, with its audit
  */
 
@@ -22,7 +22,8 @@ const INSTANCES = [67, 185];
 /** @type {(topology?: Topology, bought?: Bought) => SVGElement} */
 export function drawMap(topology, bought) {
   const hosts = topology?.cluster.nodes.map((node) => node.hosted_by) ?? [];
-  const isEmbedded = hosts.length === SERVICES.length && SERVICES.every(({ name }) => hosts.includes(`${name}-1`));
+  // The name of a pod can have a prefix, as in shop-inventory-1.
+  const isEmbedded = hosts.length === SERVICES.length && SERVICES.every(({ name }) => hosts.some((host) => host?.endsWith(`${name}-1`)));
   const instancesOf = (/** @type {string} */ service) => topology?.services.find(({ name }) => name === service)?.instances.length ?? 0;
   return picture(SERVICES.map(({ title, task }) => `${t(title)} ${t(task)}.`).join(" "), [
     ...SERVICES.map((service) => drawService(service, instancesOf(service.name))),

@@ -84,6 +84,9 @@ export default {
   "With a mutex": "Con un mutex",
   "Instances of inventory: {0}": "Instancias de inventario: {0}",
   "its own mutex": "su propio mutex",
+  "one mutex each": "un mutex cada una",
+  "With one instance of inventory, a mutex is enough. Start a second instance, and try again.": "Con una instancia de inventario, basta un mutex. Arranca otra instancia y repite.",
+  "Several let a buyer in at the same time": "Varias dejan pasar a alguien a la vez",
   "Both let a buyer in at the same time": "Ambas dejan pasar a alguien a la vez",
 
   // the lost reply

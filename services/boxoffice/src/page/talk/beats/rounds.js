@@ -22,6 +22,13 @@ const SALE = { capacity: 10, buyers: 100, charge_strategy: "none" };
 /** There is a seat for every click, so that "sold out" prevents no charge. */
 const CLICKS = { strategy: "raft", buyers: 16, clicks: 2, capacity: 32 };
 const NO_RACE = "The race did no harm this time. It depends on timing, and that is why tests miss it.";
+const ONE_MUTEX = "With one instance of inventory, a mutex is enough. Start a second instance, and try again.";
+
+/** Counts the instances of inventory that run. */
+function countInventories() {
+  const instances = feed.topology?.services.find(({ name }) => name === "inventory")?.instances ?? [];
+  return instances.filter(({ health }) => health !== "down").length;
+}
 
 /**
  * Runs a round to its end, and notes its progress in `side`.
@@ -87,14 +94,11 @@ export const mutex = {
     async (shop, facts, reveal) => {
       const { oversold } = await play(shop, (facts.weak = {}), { ...SALE, strategy: "process" });
       await reveal(oversold ? 1 : 0);
-      expect(oversold, NO_RACE);
+      expect(oversold, countInventories() === 1 ? ONE_MUTEX : NO_RACE);
     },
   ],
   retryFrom: (frame) => frame,
-  draw: ({ weak }) => {
-    const instances = feed.topology?.services.find(({ name }) => name === "inventory")?.instances.length ?? 0;
-    return drawPair(drawMutexes(instances, Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak));
-  },
+  draw: ({ weak }) => drawPair(drawMutexes(countInventories(), Boolean(weak?.result?.oversold)), hall(t("With a mutex"), weak)),
 };
 
 /** @type {import("./index.js").Play<Facts>} */

@@ -85,8 +85,8 @@ export default {
       line: "Will a mutex stop at 10 tickets?", key: "Send 100 buyers", options: ["Yes, 10 at most", "No, more than 10"],
       notes: "A mutex is the lock that comes with your programming language. It lives in the memory of one instance. We put it around the read and the write, and send 100 buyers for 10 seats again.",
     }, {
-      line: "Two instances have two mutexes.",
-      notes: "Each mutex lets one buyer in, so two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. All instances must share one lock: a distributed lock.",
+      line: "Each instance has its own mutex.",
+      notes: "Each mutex lets one buyer in, so with two instances, two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. All instances must share one lock: a distributed lock.",
     }],
   },
   "statement": {

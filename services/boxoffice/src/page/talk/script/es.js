@@ -85,8 +85,8 @@ export default {
       line: "Con un mutex, ¿se venderán solo 10 boletos?", key: "Enviar compradores", options: ["Sí, 10 como máximo", "No, más de 10"],
       notes: "Un mutex es el bloqueo que trae tu lenguaje de programación. Vive en la memoria de una instancia. Lo ponemos alrededor de la lectura y la escritura, y enviamos otra vez 100 compradores para 10 asientos.",
     }, {
-      line: "Dos instancias tienen dos mutex.",
-      notes: "Cada mutex deja pasar a un comprador, así que hay dos dentro al mismo tiempo. Este código es correcto en un portátil, y falla al arrancar una segunda instancia. Todas las instancias deben compartir un solo bloqueo: un bloqueo distribuido.",
+      line: "Cada instancia tiene su propio mutex.",
+      notes: "Cada mutex deja pasar a un comprador, así que con dos instancias hay dos dentro al mismo tiempo. Este código es correcto en un portátil, y falla al arrancar una segunda instancia. Todas las instancias deben compartir un solo bloqueo: un bloqueo distribuido.",
     }],
   },
   "statement": {
