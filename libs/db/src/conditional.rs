@@ -1,8 +1,21 @@
-//! [`ConditionalWrite`]: one statement that decides, and the rows that are inserted only if it has changed a row.
+//! [`ConditionalWrite`]: one statement that decides, and rows that are inserted only if it succeeds.
 //!
-//! Each critical section of the shop ends like this: "if the stock is as I read it, insert the hold". Other requests wait
-//! for the lock meanwhile, so all of it is sent in one round trip. The engines need different SQL for that. This file writes
-//! it, so that a service contains only the statement that decides.
+//! Each critical section of the shop ends like this: "if the stock is as I read it, take the seats and
+//! insert the hold". Other requests wait for the lock meanwhile, so all of it is sent in one round
+//! trip. The service gives the `update` and the rows, and this file joins them. For SQLite:
+//!
+//! ```sql
+//! update event set … where event_id = $1 and available > 0;
+//! insert into ticket (event_id) select $2 where changes() > 0
+//! ```
+//!
+//! And for PostgreSQL, where `changed` has one row if the update succeeds, and none otherwise:
+//!
+//! ```sql
+//! with changed as (update event set … where event_id = $1 and available > 0 returning 1),
+//!      row_0 as (insert into ticket (event_id) select $2 from changed)
+//! select 1 from changed
+//! ```
 
 use chrono::{DateTime, Utc};
 use serde_json::value::{RawValue, to_raw_value};
@@ -62,8 +75,11 @@ impl ConditionalWrite {
 
     /// Writes and commits all or nothing, in one round trip. Returns whether the statement has changed a row.
     pub async fn commit(&self, db: &Db) -> sqlx::Result<bool> {
-        db.__write(true, |mut tx| async move {
+        // One query is atomic by itself, so this form of `Db::write` sends no `begin` and `commit`.
+        let is_single_query = true;
+        db.__write(is_single_query, |mut tx| async move {
             let has_changed = self.run(&mut tx).await?;
+            // This always commits. Its argument is only the value that the caller gets afterwards.
             Ok(tx.commit(has_changed))
         })
         .await
@@ -71,10 +87,12 @@ impl ConditionalWrite {
 
     /// Writes as a part of a longer transaction. Returns whether the statement has changed a row.
     pub async fn run(&self, tx: &mut Tx) -> sqlx::Result<bool> {
-        let (sql, values) = self.sql(match tx.__inner() {
+        let engine = match tx.__inner() {
             tx::Inner::Sqlite(_) => Engine::Sqlite,
             tx::Inner::Postgres { .. } => Engine::Postgres,
-        })?;
+        };
+        let (sql, values) = self.sql(engine)?;
+        // The macro compiles this block once for each engine. `c` is the connection.
         with_tx!(tx, c => {
             let query = values.into_iter().fold(sqlx::query(AssertSqlSafe(sql)), |query, value| match value {
                 Value::Text(text) => query.bind(text),
@@ -91,20 +109,8 @@ impl ConditionalWrite {
         let (statement, mut values) = self.number_parameters()?;
         let inserts = self.rows.iter().map(|row| row.insert(&mut values));
         let sql = match engine {
-            // `changes()` is the number of rows that the statement before has written.
-            Engine::Sqlite => {
-                inserts.fold(statement, |sql, insert| sql + "\n; " + &insert + " where changes() > 0")
-            }
-            Engine::Postgres => {
-                let inserts: Vec<_> = inserts
-                    .enumerate()
-                    .map(|(at, insert)| format!(", row_{at} as ({insert} from changed)"))
-                    .collect();
-                format!(
-                    "with changed as ({statement}\n returning 1){} select 1 from changed",
-                    inserts.concat()
-                )
-            }
+            Engine::Sqlite => join_for_sqlite(statement, inserts),
+            Engine::Postgres => join_for_postgres(&statement, inserts),
         };
         Ok((sql, values))
     }
@@ -125,6 +131,24 @@ impl ConditionalWrite {
         }
         Ok((sql, values))
     }
+}
+
+/// Appends the inserts. `changes()` is the number of rows that the statement before has written.
+fn join_for_sqlite(statement: String, inserts: impl Iterator<Item = String>) -> String {
+    let mut sql = statement;
+    for insert in inserts {
+        sql.extend(["\n; ", &insert, " where changes() > 0"]);
+    }
+    sql
+}
+
+/// Makes one statement, in which each insert selects from the row that was changed.
+fn join_for_postgres(statement: &str, inserts: impl Iterator<Item = String>) -> String {
+    let mut sql = format!("with changed as ({statement}\n returning 1)");
+    for (index, insert) in inserts.enumerate() {
+        sql += &format!(", row_{index} as ({insert} from changed)");
+    }
+    sql + " select 1 from changed"
 }
 
 impl NewRow {

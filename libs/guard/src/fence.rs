@@ -5,6 +5,7 @@
 //! yet, so both services have a table `fence(name, token, owner)`. `token` is the highest fencing
 //! token that has read the name, and `owner` is what was created under the name.
 //!
+//! The strategy `raft` uses the token as follows; the statements below show what the others do.
 //! A holder [`read`]s the owner and stores its token in the same statement. From then on, the
 //! [`write()`] of each earlier holder is refused. So a paused holder either has written before that
 //! read, and the new holder sees it, or never writes. Decision 0024 has the alternatives.
@@ -12,8 +13,11 @@
 //! A row without an owner can be deleted at any time. A holder that has read it then finds its
 //! token gone, and reads again.
 
+mod compat;
+
 use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
 
+pub use self::compat::*;
 use crate::{Entry, WriteRule};
 
 /// The read, which also stores the token and commits it. If the token were stored only with the
@@ -50,7 +54,8 @@ pub enum Write {
     Refused,
 }
 
-/// Returns the id of what was created under `name`, and refuses all later writes of earlier lock holders.
+/// Returns the id of what was created under `name`. Under `raft`, earlier holders of the lock
+/// cannot write after this.
 ///
 /// `unique` needs no read and gets `None`: its write finds out.
 pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {
@@ -112,11 +117,3 @@ pub async fn delete_all_unused(db: Db) {
         tracing::warn!(%error, "the unused rows of the fence stay until the next start");
     }
 }
-
-/// The earlier form of [`write()`]. Returns whether the row was saved.
-pub async fn claim(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<bool> {
-    Ok(write(db, name, rule, owner, row).await? == Write::Saved)
-}
-
-/// The earlier name of [`write_statement`].
-pub use self::write_statement as claim_statement;

@@ -104,7 +104,8 @@ impl Guards {
         let mut entry = self.enter(same_for_seats, &[name], wait).await?;
         entry.label = strategy.name();
         // Never pass this lock on. The next request would get the same fencing token, so the
-        // database could not recognize a delayed write of this one.
+        // database could not recognize a delayed write of this one. Inventory may pass its locks on,
+        // because its write also compares the version of the row.
         entry.pass_on = Duration::ZERO;
         Ok(entry)
     }

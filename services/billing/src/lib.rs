@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 pub use config::Config;
 pub use store::MIGRATIONS;
 
-use domain::gateway::CALL_TIMEOUT;
+use domain::gateway::SHORT_TRY;
 use domain::{FAULT_POINTS, Payments};
 use workers::settle::Settler;
 
@@ -62,7 +62,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
-    let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, CALL_TIMEOUT)?;
+    let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TRY)?;
     let guards = locks.guards(&service.instance);
     guards.require_one_cluster(&db, None).await?;
     let payments = Payments {
@@ -70,7 +70,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         gateway,
         guards: guards.clone(),
         lock_wait,
-        gateway_timeout: gateway_timeout.unwrap_or(CALL_TIMEOUT),
+        gateway_timeout: gateway_timeout.unwrap_or(SHORT_TRY),
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
     };

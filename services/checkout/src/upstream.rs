@@ -60,8 +60,10 @@ impl Upstream<'_> {
         self.send(self.billing.post("/v1/captures").json(&PaymentIds { payment_ids })).await
     }
 
-    /// Replaces the charge strategy `raft` with `unique`, which takes no lock, so that a purchase can be undone while the lock
-    /// cluster is down. The two strategies are correct together (decision 0024).
+    /// Releases the money that is reserved on the card.
+    ///
+    /// This must also work while the lock cluster is down. So it asks for the charge strategy `unique`,
+    /// which takes no lock, in place of `raft`. The two are correct together (decision 0024).
     pub(crate) async fn void(&self, id: &PurchaseId) -> Answer<PaymentView> {
         let mut context = self.context.clone();
         if context.charge_strategy == Some(ChargeStrategy::Raft) {

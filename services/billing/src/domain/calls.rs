@@ -57,6 +57,7 @@ impl Request {
     }
 
     async fn send_capture(&self, row: Payment) -> Result<Payment, PaymentError> {
+        // A row with the status `capturing` has an authorization, so the body is never `None` here.
         let answer = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
         let injected = self.fault_point(AFTER_CAPTURE).await;
         let recorded = match answer.as_ref().map_err(CallError::slug) {

@@ -1,8 +1,10 @@
-//! Calls the card gateway until it answers.
+//! Sends one call to the card gateway, and repeats it a few times if it fails.
 //!
-//! A reply that does not come within a second is usually lost, so the call is repeated. But the
-//! gateway may also be slow, and then every short try would fail. So the try after a timeout waits
-//! much longer.
+//! The first try waits one second, because a reply that takes longer is usually lost. But the gateway
+//! may also be slow, and then every short try would fail. So the try after a timeout waits 15 seconds.
+//!
+//! Meanwhile, the caller's claim keeps other requests away from the payment. A claim lasts 6 seconds
+//! (`claim.rs`), which is enough for the short tries. Before a long try, it is extended.
 
 use std::time::{Duration, Instant};
 
@@ -14,12 +16,14 @@ use ticketing_types::{CallContext, PaymentId};
 
 use super::{Payments, claim};
 
-/// The default timeout of the first try.
-pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout after a try has timed out. A gateway that is always slower than this sells nothing.
-const SLOW_TIMEOUT: Duration = claim::LONGEST_TRY;
-/// The most tries. None begins after ten seconds, so there are only two if both time out.
-const CALLS_MAX: u32 = 4;
+/// The timeout of a short try. Tests can set another one, in `Payments::gateway_timeout`.
+pub(crate) const SHORT_TRY: Duration = Duration::from_secs(1);
+/// The timeout of a long try. A gateway that is always slower than this sells nothing.
+const LONG_TRY: Duration = claim::LONGEST_TRY;
+/// How long an extended claim outlasts its try, so that the answer can be recorded.
+const TIME_TO_RECORD: Duration = Duration::from_secs(1);
+/// The most tries. [`Attempts::few`] also has a time limit, so no try follows a long one that timed out.
+const TRIES_MAX: u32 = 4;
 
 impl Payments {
     /// Posts a request for the `claimed` payments. `request` runs for each try: this is where a
@@ -33,31 +37,41 @@ impl Payments {
         claimed: &[PaymentId],
         request: impl Fn() -> B,
     ) -> Result<A, CallError> {
-        let (mut attempts, mut timeout) = (Attempts::few(CALLS_MAX), self.gateway_timeout);
+        let mut attempts = Attempts::few(TRIES_MAX);
+        let mut timeout = self.gateway_timeout;
         loop {
+            // 1. Try. A refusal, such as a declined card, is an answer and is not repeated.
             let sent = Instant::now();
-            let error =
-                match self.gateway.post(path).context(context).json(&request()).timeout(timeout).send().await
-                {
-                    Ok(answer) => return Ok(answer.body),
-                    Err(error @ CallError::Refused { .. }) => return Err(error),
-                    Err(error) => error,
-                };
-            if sent.elapsed() >= timeout {
-                timeout = SLOW_TIMEOUT;
-            }
+            let call = self.gateway.post(path).context(context).json(&request()).timeout(timeout);
+            let error = match call.send().await {
+                Ok(answer) => return Ok(answer.body),
+                Err(error @ CallError::Refused { .. }) => return Err(error),
+                Err(error) => error,
+            };
+            let has_timed_out = sent.elapsed() >= timeout;
+
+            // 2. Pause, or give up.
             if !attempts.again().await {
                 tracing::warn!(path, %error, "the card gateway does not answer");
                 return Err(error);
             }
-            // Extend the claim. Otherwise it would end during the long try, and another request
-            // would call the gateway, too.
-            if timeout > CALL_TIMEOUT
-                && self.store.move_claims(claimed, Utc::now() + timeout + CALL_TIMEOUT).await.is_err()
-            {
+
+            // 3. Prepare the next try. It must not run without a claim.
+            if has_timed_out {
+                timeout = LONG_TRY;
+            }
+            if self.extend_claims_for(timeout, claimed).await.is_err() {
                 return Err(error);
             }
             tracing::debug!(path, %error, "calls the card gateway again");
         }
+    }
+
+    /// Makes the claims last through a try with this timeout. For a short try, they already do.
+    async fn extend_claims_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
+        if timeout > SHORT_TRY {
+            self.store.move_claims(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
+        }
+        Ok(())
     }
 }

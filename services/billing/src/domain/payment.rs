@@ -9,6 +9,10 @@
 //!                 └─► voided
 //! ```
 //!
+//! The diagram shows the usual paths. The gateway's answer can force three more (`calls.rs`). If it has
+//! already closed the payment, `authorizing` or `capturing` becomes `voided`. If it has already taken
+//! the money, `voiding` becomes `capturing`.
+//!
 //! `authorizing`, `capturing` and `voiding` are written before the card gateway is called. They
 //! mean that the outcome is unknown. A retry of the client, or the settling worker, then repeats
 //! the call.

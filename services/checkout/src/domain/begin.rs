@@ -44,8 +44,8 @@ impl Checkout {
 
         // 2. Read which purchase has this key.
         let earlier = fence::read(&self.store.db, &order.fence_name(), &mut entry).await?;
-        let sql = Some(fence::write_statement(entry.rule));
-        entry.breakpoint_with(context, Step::ReadKey { is_used: earlier.is_some() }, sql).await;
+        let sql_to_show = Some(fence::write_statement(entry.rule));
+        entry.breakpoint_with(context, Step::ReadKey { is_used: earlier.is_some() }, sql_to_show).await;
 
         // 3. Decide. Without a lock, another request can make the same decision at the same moment.
         if earlier.is_some() {
@@ -59,7 +59,7 @@ impl Checkout {
         //    refuses the write by its token.
         let is_saved = self.store.insert_under(entry.rule, purchase).await?;
         entry.after_write(!is_saved);
-        entry.breakpoint_with(context, step_of_write(entry.rule, is_saved), sql).await;
+        entry.breakpoint_with(context, step_of_write(entry.rule, is_saved), sql_to_show).await;
         Ok(if is_saved { Begun::Saved } else { Begun::WriteRefused })
     }
 }

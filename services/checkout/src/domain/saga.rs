@@ -1,5 +1,6 @@
 //! The purchase saga: a purchase from the request to the tickets, as a pure state machine without
 //! clock and I/O. [`Saga::state`] says which step comes next, [`Saga::record`] takes its outcome.
+//! The task that executes the steps is called the *driver* (`driver.rs`).
 //!
 //! # Steps
 //!
@@ -18,7 +19,7 @@
 //!      │               ▼            ▼        │ refused: the hold is confirmed
 //!      │              release hold ──────────╯
 //!      ▼               ▼
-//!   rejected ◀── void payment
+//!   rejected ◀── void payment (skipped if no money can be reserved)
 //! ```
 //!
 //! Before the pivot everything can be undone. After it the tickets exist, and can only be made
@@ -36,8 +37,8 @@
 //!    request has no effect.
 //! 4. **Going forward is not saved.** The services give the same answer to a repeated step, so
 //!    after a crash a purchase repeats its steps since the last save. Only the pivot, the decision
-//!    to undo and the end must be saved ([`Saga::must_be_saved`]). A driver that gives up also
-//!    saves its progress.
+//!    to undo or to revoke, and the end must be saved ([`Saga::must_be_saved`]). A driver that gives
+//!    up also saves its progress.
 //!
 //! The tests drive the machine through a simulated world: they fail, repeat and crash at every
 //! step, and let an old driver continue beside the new one.
@@ -61,10 +62,15 @@ pub struct Saga {
     tickets: Vec<Ticket>,
     /// Why the purchase is rejected, or is being undone.
     why: Option<Rejection>,
-    /// An earlier try of this step, and of later ones, may have been executed.
-    maybe_done: bool,
-    /// The payment may be authorized, and must be voided after the release of the hold.
-    authorized: bool,
+    /// The services may have done more than this saga knows: a call had no answer, or another driver
+    /// has worked on the purchase. A later success does not clear this, because the unanswered call
+    /// may still arrive, and the other driver may have been several steps ahead.
+    #[serde(rename = "maybe_done")]
+    may_have_unseen_effects: bool,
+    /// While the purchase is undone: whether "void payment" follows "release hold". It does whenever
+    /// money may be reserved. Voiding a payment that does not exist is harmless.
+    #[serde(rename = "authorized")]
+    must_void: bool,
 }
 
 /// The step that comes next, or the end.
@@ -139,7 +145,7 @@ impl Saga {
         if self.amount.is_none() && !self.tickets.is_empty() {
             self = Self { state: State::ConfirmingHold, ..Self::default() };
         }
-        self.maybe_done |= self.goes_forward();
+        self.may_have_unseen_effects |= self.goes_forward();
         self
     }
 
@@ -167,41 +173,49 @@ impl Saga {
             Outcome::Done { amount, tickets } => {
                 self.amount = self.amount.or(amount);
                 self.tickets.extend(tickets);
-                self.state = match self.state {
-                    State::PlacingHold => State::Authorizing,
-                    State::Authorizing => State::ConfirmingHold,
-                    State::ConfirmingHold => State::Capturing,
-                    State::Capturing => State::Completed,
-                    State::ReleasingHold if self.authorized => State::VoidingPayment,
-                    State::ReleasingHold | State::VoidingPayment => State::Rejected,
-                    State::Refunding | State::RevokingTickets => State::Cancelled,
-                    over @ (State::Completed | State::Rejected | State::Busy | State::Cancelled) => over,
-                };
+                self.state = self.state_after_success();
             }
-            Outcome::Rejected(why) => match self.state {
-                State::PlacingHold if !self.maybe_done => self.change_course(State::Rejected, why),
-                // Something was done, or an earlier try without an answer may still arrive. So
-                // release the hold, which also closes its id, and then void the payment if there
-                // may be one.
-                State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
-                    // After a takeover, the earlier driver may have authorized the payment without
-                    // saving it (rule 4).
-                    self.authorized = self.maybe_done || self.state == State::ConfirmingHold;
-                    self.change_course(State::ReleasingHold, why);
-                }
-                // The hold is confirmed. Confirming it again returns its tickets and their price.
-                State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
-                State::Capturing => self.change_course(State::RevokingTickets, why),
-                // Voiding, refunding and revoking must succeed in the end. The purchase stays
-                // unfinished, and the step is repeated.
-                _ => {}
-            },
-            Outcome::Busy(why) if self.state == State::PlacingHold && !self.maybe_done => {
-                self.change_course(State::Busy, why)
-            }
+            Outcome::Rejected(why) => self.record_refusal(why),
+            Outcome::Busy(why) if self.has_done_nothing() => self.change_course(State::Busy, why),
+            // In both cases the state stays, so the step is repeated.
             Outcome::Busy(_) => {}
-            Outcome::Unknown => self.maybe_done = true,
+            Outcome::Unknown => self.may_have_unseen_effects = true,
         }
+    }
+
+    fn state_after_success(&self) -> State {
+        match self.state {
+            State::PlacingHold => State::Authorizing,
+            State::Authorizing => State::ConfirmingHold,
+            State::ConfirmingHold => State::Capturing,
+            State::Capturing => State::Completed,
+            State::ReleasingHold if self.must_void => State::VoidingPayment,
+            State::ReleasingHold | State::VoidingPayment => State::Rejected,
+            State::Refunding | State::RevokingTickets => State::Cancelled,
+            over @ (State::Completed | State::Rejected | State::Busy | State::Cancelled) => over,
+        }
+    }
+
+    fn record_refusal(&mut self, why: Rejection) {
+        match self.state {
+            State::PlacingHold if self.has_done_nothing() => self.change_course(State::Rejected, why),
+            // Undo all that was done, or may have been done (rule 3).
+            State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
+                let is_authorized = self.state == State::ConfirmingHold;
+                self.must_void = is_authorized || self.may_have_unseen_effects;
+                self.change_course(State::ReleasingHold, why);
+            }
+            // The hold is confirmed (rule 2). Confirming it again returns its tickets and their price.
+            State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
+            State::Capturing => self.change_course(State::RevokingTickets, why),
+            // Voiding, refunding and revoking must succeed in the end, so the step is repeated.
+            _ => {}
+        }
+    }
+
+    /// Whether it is certain that there is nothing to undo.
+    fn has_done_nothing(&self) -> bool {
+        self.state == State::PlacingHold && !self.may_have_unseen_effects
     }
 
     /// Cancels. Returns whether that changes the course: before the pivot the purchase is undone, a
@@ -209,7 +223,8 @@ impl Saga {
     pub fn cancel(&mut self) -> bool {
         match self.state {
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
-                self.authorized = true;
+                // The buyer's first request may still run, and may authorize the payment at any moment.
+                self.must_void = true;
                 let why =
                     Rejection::new("purchase-cancelled", "the purchase was cancelled; nothing was charged");
                 self.change_course(State::ReleasingHold, why);

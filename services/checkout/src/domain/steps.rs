@@ -1,7 +1,8 @@
 //! Executes a step of the saga as a call to inventory or billing, and turns the answer into an [`Outcome`].
 //!
-//! A step is called once; the driver repeats it. [`CallError`] says whether a call was refused, was
-//! not executed, or may have been executed.
+//! A failed call was refused, was not executed, or may have been executed: [`CallError`] says which.
+//! `retry.rs` repeats the step if necessary. Only one case is repeated here, without a pause: a hold
+//! for which inventory had lost its lock.
 
 use std::time::Instant;
 
@@ -19,10 +20,8 @@ use crate::upstream::Upstream;
 /// as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
-/// Inventory's answer if it has lost its lock before it could write.
-const STALE: &str = "stale-fencing-token";
 /// Retries of a hold whose lock was lost each time.
-const STALE_RETRIES_MAX: u32 = 2;
+const LOST_LOCK_RETRIES_MAX: u32 = 2;
 
 impl Checkout {
     /// Calls the service that executes the next step of `purchase`.
@@ -73,7 +72,7 @@ impl Checkout {
             items: purchase.order.items.clone(),
             ttl_ms: Some(self.settings.hold_ttl),
         };
-        let (upstream, mut stale_retries) = (self.upstream(context), 0);
+        let (upstream, mut retries) = (self.upstream(context), 0);
         loop {
             match upstream.place_hold(&purchase.id, &request, self.settings.lock_call_timeout).await {
                 Ok(hold) => {
@@ -85,9 +84,7 @@ impl Checkout {
                     return done(Some(hold.amount));
                 }
                 // A retry acquires the lock again.
-                Err(error) if error.slug() == STALE && stale_retries < STALE_RETRIES_MAX => {
-                    stale_retries += 1
-                }
+                Err(error) if has_lost_lock(&error) && retries < LOST_LOCK_RETRIES_MAX => retries += 1,
                 Err(error) => {
                     self.sold_out.learn(&error);
                     return failed(State::PlacingHold, error);
@@ -123,33 +120,41 @@ fn done(amount: Option<Money>) -> Outcome {
 /// Returns what a failed call means for a step.
 fn failed(state: State, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
-    // Whether a refusal is a decision of the service that the saga must follow.
-    let is_final = match (state, error.slug()) {
-        (_, STALE) => false,
-        (State::PlacingHold | State::Authorizing, _) => true,
-        // Only inventory's decision about the hold turns the purchase around. An earlier try may
-        // have been confirmed, and another refusal (a wrong route, a request that was not
-        // understood) says nothing about that.
-        (State::ConfirmingHold, slug) => matches!(slug, "hold-expired" | "hold-closed" | "hold-not-found"),
-        (State::ReleasingHold, slug) => slug == "hold-confirmed",
-        (State::Capturing, slug) => slug == "payment-voided",
-        _ => false,
-    };
-    match error {
+    match &error {
         CallError::Unknown { .. } => Outcome::Unknown,
-        CallError::Refused { problem, .. } if is_final => Outcome::Rejected(rejection(&problem)),
-        // For the buyer this is not a conflict: nothing was done, and the same request can succeed.
-        CallError::Refused { problem, .. } if problem.slug == STALE => Outcome::Busy(Rejection::new(
+        // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
+        CallError::Refused { .. } if has_lost_lock(&error) => Outcome::Busy(Rejection::new(
             "lock-unavailable",
             "the lock was lost during each try; no seats were held",
         )),
+        CallError::Refused { problem, .. } if is_expected_refusal(state, &problem.slug) => {
+            Outcome::Rejected(rejection(problem))
+        }
+        // An unexpected refusal, such as a 404 from a wrong URL, does not say whether an earlier try has
+        // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
         CallError::Refused { .. } => {
             tracing::error!(%error, step = ?state, "a step was refused that cannot be refused");
             Outcome::Unknown
         }
         // The call was not executed.
-        error => Outcome::Busy(rejection(&Problem::from(error))),
+        _ => Outcome::Busy(rejection(&Problem::from(error))),
     }
+}
+
+/// Whether this refusal is a decision of the service about this step, which the saga must follow.
+fn is_expected_refusal(state: State, slug: &str) -> bool {
+    match state {
+        State::PlacingHold | State::Authorizing => true,
+        State::ConfirmingHold => matches!(slug, "hold-expired" | "hold-closed" | "hold-not-found"),
+        State::ReleasingHold => slug == "hold-confirmed",
+        State::Capturing => slug == "payment-voided",
+        _ => false,
+    }
+}
+
+/// Whether inventory has lost its lock before it could write.
+fn has_lost_lock(error: &CallError) -> bool {
+    error.slug() == "stale-fencing-token"
 }
 
 fn rejection(problem: &Problem) -> Rejection {

@@ -21,7 +21,7 @@ pub const QUEUE_MAX: usize = 1000;
 /// Purchases in one call.
 const BATCH_MAX: usize = 100;
 
-/// How long a call waits for more purchases.
+/// The shortest wait for more purchases, if a call is not full.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
 /// The time from one call to the next, unless the next one is full. A call costs five statements,

@@ -1,6 +1,7 @@
 //! Executes a call: reads the ledger lines of its reference, decides (`rules.rs`), and appends a line.
 //!
-//! The *ledger* is the gateway's record of all calls. A *reference* is billing's id of a payment.
+//! The *ledger* is the gateway's record of the calls that it has executed.
+//! A *reference* is billing's id of a payment.
 //!
 //! This takes no lock. The lines of a reference are numbered, and a new line gets the next number. If another call has appended
 //! a line since the read, that number is taken: the database refuses the line, and the call reads again. The idempotency key

@@ -45,8 +45,8 @@ impl Inventory {
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
             Some(HoldStatus::Closed | HoldStatus::Released | HoldStatus::Expired) => Ok(()),
-            // This read is older than the write above. The hold may be sold, so checkout must not
-            // void its payment.
+            // This contradicts the write above, so the read came from a database server with old data,
+            // as during a failover. The hold may be sold, so checkout must not void its payment yet.
             Some(HoldStatus::Placed) | None => Err(service_db::out_of_date().into()),
         }
     }

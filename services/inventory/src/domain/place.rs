@@ -43,7 +43,7 @@ impl Inventory {
         request: &HoldRequest,
         deadline: Instant,
     ) -> Result<HoldView, NotPlaced> {
-        let (context, sql) = (&request.context, Some(statement(entry.rule)));
+        let (context, sql_to_show) = (&request.context, Some(statement(entry.rule)));
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
         loop {
@@ -52,7 +52,7 @@ impl Inventory {
             let cart = self.read_cart(request, tx.as_mut()).await?;
             // The presenter's page shows one event of the cart: the first.
             let (read_at, first) = (Utc::now(), &cart[0]);
-            entry.breakpoint_with(context, step_of_read(&first.stock), sql).await;
+            entry.breakpoint_with(context, step_of_read(&first.stock), sql_to_show).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.
             let price = cart::price_if_available(&cart)?;
@@ -64,7 +64,7 @@ impl Inventory {
             let hold = request.hold(price, now() + request.ttl().unwrap_or(self.settings.hold_ttl));
             let write = self.store.write_hold(entry.rule, request, &hold, &cart, tx).await?;
             entry.after_write(matches!(write, HoldWrite::StaleToken(_) | HoldWrite::StockChanged));
-            entry.breakpoint_with(context, step_of_write(&write), sql).await;
+            entry.breakpoint_with(context, step_of_write(&write), sql_to_show).await;
             match write {
                 HoldWrite::Written => return Ok(with_timings(hold, &entry, first, read_at)),
                 HoldWrite::IdInUse => return Err(NotPlaced::IdInUse),

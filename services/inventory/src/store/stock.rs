@@ -47,6 +47,8 @@ impl Store {
         tx: Option<&mut Tx>,
     ) -> sqlx::Result<Option<Stock>> {
         let quantity = i64::from(quantity);
+        // Both macros run their block with a connection `c` to SQLite or PostgreSQL. `with_reader!` has
+        // its own timeout, and `in_time` adds one in a transaction.
         match tx {
             Some(tx) => with_tx!(tx, c => {
                 let read = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
