@@ -43,6 +43,10 @@ pub struct RoundProgress {
 #[derive(Debug, Clone, Default)]
 pub struct Progress(Arc<Mutex<RoundProgress>>);
 
+// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+impl std::panic::UnwindSafe for Progress {}
+impl std::panic::RefUnwindSafe for Progress {}
+
 impl Progress {
     /// Starts a phase.
     pub fn enter(&self, phase: Phase, expected: u64) {

@@ -10,6 +10,10 @@ use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
 #[derive(Debug, Default)]
 pub struct Mutexes(Arc<Queues<()>>);
 
+// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+impl std::panic::UnwindSafe for Mutexes {}
+impl std::panic::RefUnwindSafe for Mutexes {}
+
 impl Mutexes {
     /// Locks all of `names`, always in the same order: two requests with the same names cannot wait for each other.
     pub async fn lock(&self, names: &[String]) -> Vec<Front<()>> {

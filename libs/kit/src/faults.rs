@@ -107,6 +107,10 @@ pub struct Faults {
     breakpoints: Breakpoints,
 }
 
+// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+impl std::panic::UnwindSafe for Faults {}
+impl std::panic::RefUnwindSafe for Faults {}
+
 /// The header that injects a fault into one request: `Fault: billing.after-capture=drop-reply@50`.
 pub const FAULT: &str = "fault";
 

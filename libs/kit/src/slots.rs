@@ -23,6 +23,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 #[derive(Clone, Debug)]
 pub struct Slots(Arc<Mutex<Table>>);
 
+// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+impl std::panic::UnwindSafe for Slots {}
+impl std::panic::RefUnwindSafe for Slots {}
+
 #[derive(Debug)]
 struct Table {
     max: usize,

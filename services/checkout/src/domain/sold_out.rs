@@ -24,6 +24,10 @@ const EVENTS_MAX: usize = 1_000;
 #[derive(Debug, Clone, Default)]
 pub struct SoldOut(Arc<Mutex<BTreeMap<EventId, Instant>>>);
 
+// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+impl std::panic::UnwindSafe for SoldOut {}
+impl std::panic::RefUnwindSafe for SoldOut {}
+
 impl SoldOut {
     /// Learns from inventory's refusal of a cart.
     pub(super) fn learn(&self, refusal: &CallError) {
