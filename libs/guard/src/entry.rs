@@ -108,7 +108,7 @@ impl Entry {
         is_stale
     }
 
-    /// Returns a number that is higher for each later holder of the lock, if the strategy has one.
+    /// Returns a number that is higher for each later grant of the lock, if the strategy has one.
     pub fn fencing_token(&self) -> Option<u64> {
         self.held.fencing_token()
     }

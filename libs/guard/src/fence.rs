@@ -29,7 +29,8 @@ const RAISE_AND_READ: &str = "
     returning token, owner";
 
 /// `raft`: no later holder has read the name, so what this holder has read is still true. It does
-/// not look at the owner: the lock is what keeps two requests apart.
+/// not check `owner is null`, on purpose. That check alone would prevent a duplicate, as in `unique`,
+/// and no experiment could then show what the lock and its token do.
 const WRITE_FENCED: &str = "
     update fence set owner = $owner
     where name = $name and token = $token";
@@ -54,8 +55,8 @@ pub enum Write {
     Refused,
 }
 
-/// Returns the id of what was created under `name`. Under `raft`, earlier holders of the lock
-/// cannot write after this.
+/// Returns the id of what was created under `name`, and stores the token. Under `raft`, earlier
+/// holders of the lock cannot write after this. A strategy without a token stores 0, which refuses nobody.
 ///
 /// `unique` needs no read and gets `None`: its write finds out.
 pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {
@@ -90,6 +91,7 @@ pub fn write_statement(rule: WriteRule) -> &'static str {
     match rule {
         WriteRule::Fenced(_) => WRITE_FENCED,
         WriteRule::Plain => WRITE_UNCHECKED,
+        // Only inventory compares versions. Here that rule would get the statement that is safe alone.
         WriteRule::Conditional | WriteRule::CompareVersion => WRITE_IF_FREE,
     }
 }

@@ -3,7 +3,9 @@
 //! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService) reads the header
 //! `traceparent`, and [`Peer`](crate::Peer) sends it. Work that is caused in another way joins its trace with [`join`].
 //!
-//! A process may run several services. They share one exporter, and each span carries the name of its service.
+//! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's name into the span's
+//! context. The sampler, which sees each new span, copies the name into an attribute. The exporter groups the spans by that
+//! attribute, and sends each group under its service's name.
 //!
 //! A slow collector delays no request: spans wait in a queue of 2048, and further ones are dropped.
 
@@ -160,7 +162,7 @@ struct Exporter {
 }
 
 impl Exporter {
-    /// OpenTelemetry wants one exporter for each service.
+    /// Returns OpenTelemetry's own sender, set up for the spans of one service.
     fn of(&self, service: String) -> anyhow::Result<opentelemetry_otlp::SpanExporter> {
         let mut exporter = opentelemetry_otlp::SpanExporter::builder()
             .with_http()
@@ -173,25 +175,30 @@ impl Exporter {
     }
 }
 
+/// Gives each span the name that a viewer shows, and groups the spans by their service.
+fn group_by_service(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
+    let mut services = BTreeMap::<String, Vec<SpanData>>::new();
+    for mut span in spans {
+        let field = |name| {
+            let field = span.attributes.iter().find(|field| field.key.as_str() == name);
+            field.map(|field| field.value.to_string())
+        };
+        let service = field(SERVICE_NAME).unwrap_or_default();
+        if let (Some(method), Some(route)) = (field("http.method"), field("http.route")) {
+            let status = field("http.status").and_then(|status| status.parse().ok());
+            describe_request(&mut span, method, &route, status);
+        } else if let Some(step) = field("step") {
+            span.name = step.into();
+        }
+        services.entry(service).or_default().push(span);
+    }
+    services
+}
+
 impl SpanExporter for Exporter {
     async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
-        let mut services = BTreeMap::<String, Vec<SpanData>>::new();
-        for mut span in spans {
-            let field = |name| {
-                let field = span.attributes.iter().find(|field| field.key.as_str() == name);
-                field.map(|field| field.value.to_string())
-            };
-            let service = field(SERVICE_NAME).unwrap_or_default();
-            if let (Some(method), Some(route)) = (field("http.method"), field("http.route")) {
-                let status = field("http.status").and_then(|status| status.parse().ok());
-                describe_request(&mut span, method, &route, status);
-            } else if let Some(step) = field("step") {
-                span.name = step.into();
-            }
-            services.entry(service).or_default().push(span);
-        }
         let exports: Vec<_> =
-            services.into_iter().map(|(service, spans)| (self.of(service), spans)).collect();
+            group_by_service(spans).into_iter().map(|(service, spans)| (self.of(service), spans)).collect();
         let exporting = async {
             for (exporter, spans) in exports {
                 exporter?.export(spans).await?;

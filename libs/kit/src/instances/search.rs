@@ -142,7 +142,7 @@ impl Search {
             self.note_trouble(format!("only {INSTANCES_MAX} instances of a service get requests"));
             return None;
         }
-        tracing::info!(service, name = ?identity.instance, %address, "found an instance");
+        tracing::info!(service, name = identity.instance, %address, "found an instance");
         let instance = Arc::new(Instance::found(identity.clone()));
         self.known.send_modify(|known| {
             known.instances.push(instance.clone());
@@ -185,7 +185,7 @@ impl Search {
 
     fn forget(&self, instance: &Arc<Instance>, why: &NotFound) {
         let name = instance.name().unwrap_or_default();
-        tracing::info!(service = self.name.service, ?name, %why, "an instance has gone");
+        tracing::info!(service = self.name.service, name, %why, "an instance has gone");
         self.known.send_modify(|known| known.instances.retain(|other| !Arc::ptr_eq(other, instance)));
         instance.forgotten.cancel();
     }

@@ -1,7 +1,7 @@
 //! Sends one call to the card gateway, and repeats it a few times if it fails.
 //!
 //! The first try waits one second, because a reply that takes longer is usually lost. But the gateway
-//! may also be slow, and then every short try would fail. So the try after a timeout waits 15 seconds.
+//! may also be slow, and then every short try would fail. So after a timeout, each try waits 15 seconds.
 //!
 //! Meanwhile, the caller's claim keeps other requests away from the payment. A claim lasts 6 seconds
 //! (`claim.rs`), which is enough for the short tries. Before a long try, it is extended.

@@ -38,8 +38,8 @@ pub(crate) enum Status {
 
 impl Status {
     /// The status for other services, which see a step when its outcome is known. So a capture in
-    /// progress is still an authorization. A void in progress is already a void: nothing of this
-    /// payment can be captured any more.
+    /// progress is still an authorization. A void in progress is already a void, because billing
+    /// refuses a request to capture it.
     pub(crate) fn public(self) -> PaymentStatus {
         match self {
             Self::Authorizing => PaymentStatus::Authorizing,
@@ -166,12 +166,14 @@ impl Operation {
                 return Ok(Next::Answer(row.clone()));
             }
             (Authorize(_), Authorizing) => Authorizing,
-            (Capture, Authorized | Capturing) => Capturing,
+            // A void that meets an open capture is too late: the money may be taken already. It repeats
+            // the capture to find out. If the money is taken, the void is then refused as `Captured`.
+            (Capture, Authorized | Capturing) | (Void, Capturing) => Capturing,
             // A void may overtake an authorization that another request has claimed: the gateway
             // closes the payment's id, so their order does not matter.
             (Void, Authorizing | Authorized) => return Ok(Next::Write(row.clone(), Voiding)),
-            // The outcome of a capture must be known before the payment can be voided.
-            (Void, Voiding | Capturing) | (Settle { .. }, Authorizing | Capturing | Voiding) => row.status,
+            // Repeat the call whose outcome is unknown.
+            (Void, Voiding) | (Settle { .. }, Authorizing | Capturing | Voiding) => row.status,
             (Void, Captured) => return Err(PaymentError::Captured),
             (Capture, Authorizing) => return Err(PaymentError::NotAuthorized),
             (Authorize(_) | Capture, Declined) => return Err(PaymentError::Declined),

@@ -95,8 +95,8 @@ impl Checkout {
         if let Some(earlier) = self.store.find(&purchase.order).await? {
             return Ok(KeyOwner::Earlier(Box::new(earlier)));
         }
-        // Before an injected error, `begin` may have added a row for this key to the table `fence`.
-        // No purchase will use it.
+        // When `begin` reads the key, it stores its fencing token in a row of the table `fence`. An
+        // injected error can come after that read, and would leave a row that no purchase uses.
         if matches!(error, CheckoutError::Injected(_)) {
             fence::delete_unused(&self.store.db, &purchase.order.fence_name()).await;
         }
@@ -104,7 +104,8 @@ impl Checkout {
     }
 
     /// Cleans up after an error of the database, which leaves unknown whether the purchase was
-    /// saved. If it was, the recovery worker continues it. If not, its row in the fence is deleted.
+    /// saved. So both cases are handled: `give_up` leaves a saved purchase to the recovery worker, and
+    /// `delete_unused` deletes the fence's row of an unsaved one. Each does nothing in the other case.
     fn leave_to_recovery(&self, purchase: Purchase) {
         let store = self.store.clone();
         self.tasks.spawn(async move {

@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | place hold | release hold | inventory | sold out, limit, unknown event, … |
 //! | authorize | void payment | billing | declined |
-//! | **confirm hold** (the pivot) | nothing | inventory | only if the hold has expired or was released |
+//! | **confirm hold** (the pivot) | nothing | inventory | only if the hold has expired, was released or is missing |
 //! | capture | refund, if the buyer cancels | billing | only if the card gateway has ended the authorization |
 //!
 //! The buyer gets the answer after the pivot. The money is reserved by then, and is captured soon afterwards.
@@ -140,13 +140,17 @@ impl Saga {
     /// Marks a saga that was read from the database: its last driver may have executed this step
     /// and later ones (rule 4).
     pub fn resume(mut self) -> Self {
-        // A stored sale from an older release may have tickets but no price. Repeating the step
-        // "confirm hold" is harmless, and returns both.
-        if self.amount.is_none() && !self.tickets.is_empty() {
-            self = Self { state: State::ConfirmingHold, ..Self::default() };
-        }
+        self.confirm_again_if_price_is_missing();
         self.may_have_unseen_effects |= self.goes_forward();
         self
+    }
+
+    /// A stored sale from an older release may have tickets but no price. Repeating the step
+    /// "confirm hold" is harmless, and returns both.
+    fn confirm_again_if_price_is_missing(&mut self) {
+        if self.amount.is_none() && !self.tickets.is_empty() {
+            *self = Self { state: State::ConfirmingHold, ..Self::default() };
+        }
     }
 
     /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone,
@@ -205,7 +209,8 @@ impl Saga {
                 self.must_void = is_authorized || self.may_have_unseen_effects;
                 self.change_course(State::ReleasingHold, why);
             }
-            // The hold is confirmed (rule 2). Confirming it again returns its tickets and their price.
+            // The hold is confirmed, so the sale stands (rule 2). For example, the buyer has cancelled
+            // while an earlier driver was confirming. Confirming again returns the tickets and their price.
             State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
             State::Capturing => self.change_course(State::RevokingTickets, why),
             // Voiding, refunding and revoking must succeed in the end, so the step is repeated.

@@ -106,7 +106,7 @@ pub(crate) enum Decision {
     Append(NewLine),
 }
 
-/// Decides on a call. `with_key` is the line that has the call's key, of any reference.
+/// Decides on a call. `with_key` is an earlier line with the call's key, if the ledger has found one.
 pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) -> Result<Decision, Refusal> {
     if let Some(line) = with_key {
         return if call.wrote(line) { Ok(Decision::Replay(line.clone())) } else { Err(Refusal::KeyReused) };
