@@ -18,8 +18,11 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
     let (ports, dir) = (free_ports(), tempfile::tempdir().unwrap());
     let door = Door::at(&ports);
     let _front_door = start(front_door(&ports, &on(ports.lock_clients[0]))).await;
-    let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
-    assert!(refused.body["detail"].as_str().unwrap().contains("does not answer"), "{}", refused.body);
+    eventually(READY_WITHIN, "the refusal names its cause", async || {
+        let refused = door.get("/openapi/gateway.json").await.problem(503, "gateway-unavailable");
+        refused.body["detail"].as_str().unwrap().contains("does not answer").then_some(())
+    })
+    .await;
 
     let mut first = start(gateway("gateway-abc", &ports, dir.path())).await;
     wait_for_gateways(&door, json!([["gateway-abc", "up"]])).await;
@@ -28,7 +31,8 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
 
     Command::new("kill").arg(first.pid().unwrap().to_string()).status().await.unwrap();
     wait_for_gateways(&door, json!([["gateway-abc", "unready"]])).await;
-    assert_eq!(ask("/instance").await.body["stopping"], true);
+    let is_stopping = async || (ask("/instance").await.body["stopping"] == true).then_some(());
+    eventually(READY_WITHIN, "the instance announces its stop", is_stopping).await;
     assert_eq!(ask("/readyz").await.is(503).header("connection"), Some("close"));
     door.get("/openapi/gateway.json").await.is(200);
     assert_eq!(first.terminate(READY_WITHIN).await.code(), Some(130), "a second signal ends the delay");
