@@ -89,7 +89,7 @@ pub fn summary(experiments: &[ExperimentReport]) -> String {
     if groups.is_empty() {
         return notes;
     }
-    let heads = ["\nexperiment", "\nlock of", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
+    let heads = ["\nexperiment", "\nservice", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
     let mut table = table_of_numbers(heads, 2);
     // The padding of the last column is not printed.
     table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);

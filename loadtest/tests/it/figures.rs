@@ -69,7 +69,7 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     }
     let end = text.lines().skip(text.lines().count() - 10).collect::<Vec<_>>().join("\n");
     for row in [
-        "experiment lock of lock alone check refused",
+        "experiment service lock alone check refused",
         "a lock holder is paused inventory – 1 0 1",
         "30 replies lost, fresh keys billing – – 30 0",
         "30 replies lost, stable keys billing – – 0 0",
