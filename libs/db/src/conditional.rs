@@ -75,11 +75,12 @@ impl ConditionalWrite {
 
     /// Writes and commits all or nothing, in one round trip. Returns whether the statement has changed a row.
     pub async fn commit(&self, db: &Db) -> sqlx::Result<bool> {
-        // One query is atomic by itself, so this form of `Db::write` sends no `begin` and `commit`.
+        // `__write` is `Db::write` with a flag. On PostgreSQL, the query is one statement and so is atomic:
+        // the flag saves `begin` and `commit`. SQLite runs its statements in a transaction, as always.
         let is_single_query = true;
         db.__write(is_single_query, |mut tx| async move {
             let has_changed = self.run(&mut tx).await?;
-            // This always commits. Its argument is only the value that the caller gets afterwards.
+            // Tells `__write` to keep the changes, and to return `has_changed`.
             Ok(tx.commit(has_changed))
         })
         .await

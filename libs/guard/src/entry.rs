@@ -2,10 +2,10 @@
 //!
 //! A section gets its entry from `guards.rs`. It reads, calls [`Entry::between_read_and_write`],
 //! writes under [`Entry::rule`], and calls [`Entry::after_write`]. Dropping the entry ends the lock.
+//! `between_read_and_write` is in `experiments.rs`, because only experiments do something there.
 //!
 //! A lock service takes the lock away from a holder that is paused for too long. So each grant has a
 //! *fencing token*, a number that grows. With it, the database can refuse the old holder's write.
-//! `experiments.rs` has the methods that cause such a pause on purpose.
 
 use std::time::{Duration, Instant};
 
@@ -56,8 +56,8 @@ pub(crate) enum Held {
 pub enum WriteRule {
     /// Nothing. The write is what the section has computed from its read.
     Plain,
-    /// The row has no newer fencing token than this one. A row with a version also has the version
-    /// that was read.
+    /// The row has no newer fencing token than this one. Inventory also checks that the row's version
+    /// is unchanged.
     Fenced(u64),
     /// The row has the version that was read. If not, read again.
     CompareVersion,
@@ -103,6 +103,7 @@ impl Entry {
         let is_stale = self.rule.fencing_token().is_some_and(|token| token < newest);
         if is_stale && let Some(turn) = self.held.turn() {
             turn.raise_token_floor(newest.cast_unsigned());
+            // Do not pass this lock on: the next request would get the same stale token.
             self.pass_on = Duration::ZERO;
         }
         is_stale

@@ -56,7 +56,7 @@ pub enum Write {
 }
 
 /// Returns the id of what was created under `name`, and stores the token. Under `raft`, earlier
-/// holders of the lock cannot write after this. A strategy without a token stores 0, which refuses nobody.
+/// holders of the lock cannot write after this. A strategy without a token stores 0, which refuses no write.
 ///
 /// `unique` needs no read and gets `None`: its write finds out.
 pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option<String>> {

@@ -68,8 +68,8 @@ impl Request {
             Err("authorization-voided") => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            // The gateway itself has issued this authorization, so it has read old data. `Voided`
-            // would revoke sold tickets.
+            // The authorization must exist, because the gateway has issued it. So the gateway has read
+            // from a database that is behind. Try again later: giving up would revoke sold tickets.
             Err("authorization-not-found") => {
                 tracing::warn!(payment.id = %self.id, "the card gateway does not find its authorization; the capture is repeated");
                 self.record_failure(row, Status::Capturing, PaymentError::Unknown).await
@@ -87,11 +87,11 @@ impl Request {
             Ok(_) => self.record(row, Status::Voided).await,
             Err("already-captured") => {
                 // A race has left several rows, and another request has captured the money. That
-                // request may have crashed before it could record the capture, so the settling
-                // worker has to repeat it. A row without an authorization has nothing to capture,
-                // so it ends as voided.
+                // request may have crashed before it could record the capture. The status `Capturing`
+                // makes `workers/settle.rs` repeat and record it. A row without an authorization has
+                // nothing to capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
-                // The answer is the same if the row has changed meanwhile.
+                // `record` would answer `InProgress` if the row has changed. But the void is too late anyway.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }

@@ -38,8 +38,8 @@ pub(crate) enum Status {
 
 impl Status {
     /// The status for other services, which see a step when its outcome is known. So a capture in
-    /// progress is still an authorization. A void in progress is already a void, because billing
-    /// refuses a request to capture it.
+    /// progress is still an authorization. The exception is a void in progress: it already counts
+    /// as a void, because billing refuses a request to capture it.
     pub(crate) fn public(self) -> PaymentStatus {
         match self {
             Self::Authorizing => PaymentStatus::Authorizing,

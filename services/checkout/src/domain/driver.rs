@@ -1,4 +1,4 @@
-//! Runs a purchase: gets the next step from the saga, executes it, saves the result, repeats.
+//! Runs a purchase: gets the next step from the saga, executes it, saves if needed, and repeats.
 //!
 //! The task that does this is the purchase's *driver*. At first, that is the buyer's request. If it
 //! stops, for example in a crash, the recovery worker takes over. So does a request to cancel.

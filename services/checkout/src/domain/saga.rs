@@ -14,13 +14,12 @@
 //! The buyer gets the answer after the pivot. The money is reserved by then, and is captured soon afterwards.
 //!
 //! ```text
-//!  place hold ──▶ authorize ──▶ confirm hold ══▶ capture ──▶ completed ─ ─ cancel ─ ─▶ refund ──▶ cancelled
-//!      │refused        │refused     │expired ▲
-//!      │               ▼            ▼        │ refused: the hold is confirmed
-//!      │              release hold ──────────╯
-//!      ▼               ▼
-//!   rejected ◀── void payment (skipped if no money can be reserved)
+//! a sale:            place hold ─▶ authorize ─▶ confirm hold ─▶ capture ─▶ completed
+//! a step is refused: release hold ─▶ void payment ─▶ rejected
+//! a sale is undone:  refund ─▶ cancelled
 //! ```
+//!
+//! The release and the void are skipped if it is certain that they have nothing to undo.
 //!
 //! Before the pivot everything can be undone. After it the tickets exist, and can only be made
 //! invalid. If the capture is refused, the tickets are revoked, and the purchase ends as cancelled.
@@ -87,7 +86,7 @@ pub enum State {
     ReleasingHold,
     VoidingPayment,
     Rejected,
-    /// A service was busy, and nothing was done. The purchase is deleted.
+    /// Inventory was busy, and nothing was done. The purchase is deleted.
     Busy,
 
     Refunding,
@@ -97,7 +96,7 @@ pub enum State {
 }
 
 impl State {
-    fn goes_forward(self) -> bool {
+    fn is_before_pivot(self) -> bool {
         matches!(self, Self::PlacingHold | Self::Authorizing | Self::ConfirmingHold)
     }
 }
@@ -141,7 +140,7 @@ impl Saga {
     /// and later ones (rule 4).
     pub fn resume(mut self) -> Self {
         self.confirm_again_if_price_is_missing();
-        self.may_have_unseen_effects |= self.goes_forward();
+        self.may_have_unseen_effects |= self.state.is_before_pivot();
         self
     }
 
@@ -156,7 +155,7 @@ impl Saga {
     /// Whether the purchase is still on its way to the pivot: it is not sold, is not being undone,
     /// and has not ended.
     pub fn goes_forward(&self) -> bool {
-        self.state.goes_forward()
+        self.state.is_before_pivot()
     }
 
     /// Whether the step from the state `before` to this one must be saved before the next step (rule 4).
@@ -164,7 +163,8 @@ impl Saga {
         // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not
         // see them as valid.
         let begins_to_revoke = (before, self.state) == (State::Capturing, State::RevokingTickets);
-        before.goes_forward() && !self.goes_forward() || begins_to_revoke || self.is_over()
+        let is_sold_or_begins_to_undo = before.is_before_pivot() && !self.state.is_before_pivot();
+        is_sold_or_begins_to_undo || begins_to_revoke || self.is_over()
     }
 
     pub fn is_over(&self) -> bool {

@@ -130,8 +130,8 @@ fn failed(state: State, error: CallError) -> Outcome {
         CallError::Refused { problem, .. } if is_expected_refusal(state, &problem.slug) => {
             Outcome::Rejected(rejection(problem))
         }
-        // An unexpected refusal, such as a 404 from a wrong URL, does not say whether an earlier try has
-        // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
+        // After the authorization, an unexpected refusal (a 404 from a wrong URL) does not say whether an
+        // earlier try has succeeded. Undoing the purchase could then be wrong, so the step is repeated.
         CallError::Refused { .. } => {
             tracing::error!(%error, step = ?state, "a step was refused that cannot be refused");
             Outcome::Unknown
