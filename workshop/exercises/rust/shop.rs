@@ -7,6 +7,10 @@ use std::net::TcpStream;
 
 pub use self::With::{Tickets, Token, Version};
 
+// en: Makes cargo compile again when an older file, such as a backup, replaces your program.
+// es: Hace que cargo compile otra vez si un archivo más antiguo, como un respaldo, reemplaza tu programa.
+const _: Option<&str> = option_env!("SOURCES_STAMP");
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Stock {
     pub seats: i64,

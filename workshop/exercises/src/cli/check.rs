@@ -72,6 +72,7 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
 
 /// Runs the judge, and shows its progress meanwhile.
 pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) -> Result<Verdict, Error> {
+    let program = &Program { sources_stamp: Sources::of(program).stamp(), ..program.clone() };
     let _orphans = Orphans::adopt();
     let progress = kit_output::progress_bar(None)
         .with_style(ProgressStyle::with_template("{spinner} {msg} {pos}").expect("the template is valid"))

@@ -115,7 +115,8 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
         say(starters::translate(exercise.solution[language as usize], lang).trim_end());
     }
     if let Some((name, rest)) = args.command.split_first() {
-        let program = Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout };
+        let program =
+            Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
         return check::run(exercise, &program, lang, args.watch).await;
     }
     if args.watch {

@@ -34,7 +34,8 @@ impl Task {
     pub fn new(number: usize, language: Language, lang: Lang, timeout: Duration) -> Self {
         let exercise = &EXERCISES[number - 1];
         let args = language.arguments(exercise).split(' ').map(Into::into).collect();
-        Self { exercise, language, lang, program: Program { name: language.runner().into(), args, timeout } }
+        let program = Program { name: language.runner().into(), args, timeout, sources_stamp: 0 };
+        Self { exercise, language, lang, program }
     }
 
     /// Returns the title of the exercise with this number.

@@ -4,6 +4,7 @@
 //! source files count, so that a log or a compiler's output does not start the judge again.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -38,6 +39,13 @@ impl<'a> Sources<'a> {
             Some((path, (file.modified().ok()?, file.len())))
         });
         Self { program, modified: modified.collect() }
+    }
+
+    /// Returns a number that changes with each save.
+    pub(super) fn stamp(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.modified.hash(&mut hasher);
+        hasher.finish()
     }
 
     /// Returns whether a file was saved, created or removed since that moment.

@@ -24,11 +24,14 @@ use renaming::Renaming;
 const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 
 /// The learner's command.
+#[derive(Clone)]
 pub(crate) struct Program {
     pub(crate) name: OsString,
     pub(crate) args: Vec<OsString>,
     /// How long a copy may take until its next call or its end.
     pub(crate) timeout: Duration,
+    /// Stands for the state of the source files. It is set anew for each verdict.
+    pub(crate) sources_stamp: u64,
 }
 
 /// What a copy did that makes a verdict impossible.

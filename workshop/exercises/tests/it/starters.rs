@@ -94,6 +94,20 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
 }
 
 #[test]
+fn an_older_rust_file_that_replaces_the_program_is_compiled() {
+    let folder = Folder::new();
+    folder.run("init --language rust").shows(0, "wrote shop.rs");
+    folder.write("backup", "mod shop; fn main() { std::process::exit(7) }");
+    folder.write("01-race.rs", "mod shop; fn main() { std::process::exit(8) }");
+    let cargo = [env!("CARGO"), "run", "-q", "--offline", "--target-dir=target", "--bin=01-race"];
+    Run::of(folder.command("1 --").args(cargo)).shows(3, "status 8");
+    let backup = std::fs::File::open(folder.path("backup")).unwrap();
+    backup.set_modified(std::time::UNIX_EPOCH).unwrap();
+    std::fs::rename(folder.path("backup"), folder.path("01-race.rs")).unwrap();
+    Run::of(folder.command("1 --").args(cargo)).shows(3, "status 7");
+}
+
+#[test]
 fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
     let Some(folder) = Folder::with_curl() else { return };
     // It never answers.
