@@ -23,6 +23,14 @@ pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartSho
             Input::Text(answer) => guess = options::chosen(&answer, &page.guesses),
             Input::Enter => {}
         }
+        if guess.is_none() {
+            let advice = tr!(
+                lang,
+                "Type the letter of an answer, and press Enter.",
+                "Escribe la letra de una respuesta y pulsa Enter."
+            );
+            outln!("{advice}");
+        }
     }
     outln!();
     let effect = lab::run(number, guess, &LabArgs::for_workshop(lang), start_shop, &screen.stop).await;

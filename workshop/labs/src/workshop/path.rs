@@ -54,7 +54,8 @@ pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
 
 /// Reads the number of a step, or a name such as `lab 5`, which a teacher would say.
 fn chosen(text: &str, progress: &Progress) -> Option<Part> {
-    let (number, named) = (text.trim_end_matches('.').parse(), part_named(text));
+    let number = text.trim_start_matches("step").trim_start_matches("paso").trim_matches([' ', '.']);
+    let (number, named) = (number.parse(), part_named(text));
     progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)) || named == Some(part))
 }
 

@@ -66,7 +66,7 @@ fn greet(folder: &Folder, lang: Lang) {
     outln!("{}", keys(&tr!(lang, "es en español · q quit", "en in English · q salir")));
 }
 
-fn is_installed(program: &str) -> bool {
+pub(super) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }

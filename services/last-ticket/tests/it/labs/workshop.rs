@@ -104,13 +104,15 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     learner.enters("js", "0 de 19").await;
     learner.enters("21", "no tiene ese paso").await;
     learner.enters("Lab 12", "B. 98 €").await;
-    assert!(take_lab(&mut learner, folder, 12, "b").await.contains("Instala Node.js"));
+    learner.enters("x", "Escribe la letra").await;
+    let exercise = take_lab(&mut learner, folder, 12, "b").await;
+    assert!(exercise.contains("Instala Node.js") && exercise.contains("--language"), "{exercise}");
     learner.enters("s", "paso 13 de 20").await;
     learner.enters("<", "paso 12 de 20").await;
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
     let done = usize::from(read(folder, PROGRESS).contains("done: lab 12\n"));
     learner.enters("l", &format!("{done} de 19")).await;
-    learner.enters("20", &format!("pendientes: {}", 19 - done)).await;
+    learner.enters("Paso 20", &format!("pendientes: {}", 19 - done)).await;
     assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
     learner.enters("", "paso 1 de 20").await;
 
@@ -127,6 +129,8 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     programs_end(folder).await;
     assert!(read(folder, PROGRESS).ends_with("at: lab 8\ndone: exercise 1\n"));
 
+    save(folder, "01-race.py", "(");
+    learner.sees("for your earlier solution").await;
     save(folder, "01-race.py", "");
     learner.sees("not yet:").await;
     assert!(read(folder, PROGRESS).ends_with("at: exercise 1\n"));
@@ -135,6 +139,23 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     }
     learner.enters("!", "shop.lock(").await;
     assert_eq!(read(folder, "01-race.py"), "");
+}
+
+#[tokio::test]
+async fn the_last_lines_say_where_the_learner_stands() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    let mut learner = starts_an_endless_program(folder).await;
+    for (status, standing) in [(0, "✗ Not solved."), (1, "? Could not run.")] {
+        save(folder, "01-race.py", &format!("print('line\\n' * 50); raise SystemExit({status})"));
+        let screen = learner.sees(standing).await;
+        assert!(screen.lines().nth_back(1).unwrap().starts_with(standing), "{screen}");
+    }
+    fs::remove_file(folder.join("01-race.py")).unwrap();
+    learner.sees("01-race.py is missing. Press Enter").await;
+    // The key for the hint arrives while the judge runs.
+    learner.types("\nh\n").await;
+    assert!(learner.sees("Hint 1 of 3").await.contains("2 tickets for 1 seat"));
 }
 
 #[tokio::test]
