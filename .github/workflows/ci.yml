@@ -29,6 +29,7 @@ jobs:
           - stages: test
           - stages: page examples compare
           - stages: compose image
+          - stages: kubernetes # with kind
           - stages: openapi your-service oscar clone
           - stages: semver
           - stages: go
