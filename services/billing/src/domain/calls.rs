@@ -91,7 +91,7 @@ impl Request {
                 // makes `workers/settle.rs` repeat and record it. A row without an authorization has
                 // nothing to capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
-                // `record` would answer `InProgress` if the row has changed. But the void is too late anyway.
+                // `update` and not `record`: the answer must be `Captured` even if the row has changed.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }

@@ -20,7 +20,7 @@ pub(crate) fn lock_name(id: &EventId) -> String {
 }
 
 impl Inventory {
-    /// Returns the permission to enter the critical section. If it has a fencing token, that can write.
+    /// Returns the permission to enter the critical section. Its fencing token, if any, is not outdated.
     pub(super) async fn lock(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, NotPlaced> {
         if !request.strategy.takes_lock() {
             // There is no queue, so this returns at once.
