@@ -20,7 +20,8 @@ postgres:
   # The image of the bundled server.
   image: postgres:17-trixie
 
-# Variables for all programs of the shop, such as RUST_LOG. `last-ticket inventory --help` lists those of inventory.
+# Variables for all programs of the shop, such as RUST_LOG. `last-ticket inventory --help` lists those of inventory. The chart does
+# not notice a misspelled name. To remove a variable that you have added, upgrade with --reset-values and your other values.
 env:
   ENABLE_FAULTS: true # for the talk and the comparison; never in production
   WORKER_THREADS: 1 # the fastest choice where all pods share a few cores

@@ -12,13 +12,15 @@ app.kubernetes.io/name: last-ticket
 app.kubernetes.io/component: {{ . }}
 {{- end }}
 
-{{/* Writes a map with its values as strings. Without toJson, the number 3600000 would become "3.6e+06". */}}
+{{/* Writes a map with its values as strings, and leaves out null. Without toJson, the number 3600000 would become "3.6e+06". */}}
 {{- define "last-ticket.strings" -}}
 {{- $strings := dict }}
 {{- range $name, $value := . }}
+{{- if not (kindIs "invalid" $value) }}
 {{- $_ := set $strings $name (kindIs "string" $value | ternary $value (toJson $value)) }}
 {{- end }}
-{{- toYaml $strings }}
+{{- end }}
+{{- with $strings }}{{ toYaml . }}{{ end }}
 {{- end }}
 
 {{/* The annotations of a pod that reads the ConfigMap. The checksum restarts the pod when a setting changes. */}}
