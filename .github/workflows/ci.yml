@@ -82,7 +82,7 @@ jobs:
       - name: Install Git, a C compiler and Rust
         run: |
           apt-get update -qq
-          DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends build-essential ca-certificates curl git jq perl
+          DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends build-essential ca-certificates curl git jq perl python3 zsh
           # The checkout belongs to the user of the runner, and the steps run as root.
           git config --system --add safe.directory '*'
           curl --fail --silent --show-error --retry 3 --output /tmp/rustup.sh https://sh.rustup.rs
@@ -133,6 +133,7 @@ jobs:
           fetch-depth: 0 # cargo cannot install from a shallow clone
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: .ci/install clone
       - run: PROFILE=dev .ci/check-install ${{ matrix.from }}
 
   # A version tag publishes the image and the archives in this repository, after all checks have passed.
