@@ -29,6 +29,14 @@ env:
 # More host names of the front door, such as that of your Ingress.
 allowedHosts: []
 
+# Your own Secret instead of the random one, in the namespace of the shop. It needs the keys presenter, lock-peers, lock-clients
+# and lock-admin, and postgres for the bundled server.
+existingSecret: ""
+
+networkPolicy:
+  # Lets other pods reach only the front door. With false, each pod of the cluster can call the services, which trust their callers.
+  enabled: true
+
 # The pods of this namespace may call the ports that have /metrics.
 prometheusNamespace: ""
 

@@ -12,6 +12,11 @@ app.kubernetes.io/name: last-ticket
 app.kubernetes.io/component: {{ . }}
 {{- end }}
 
+{{/* The name of the Secret with the tokens, in quotes. */}}
+{{- define "last-ticket.secret" -}}
+{{ .Values.existingSecret | default "last-ticket" | quote }}
+{{- end }}
+
 {{/* Writes a map with its values as strings, and leaves out null. Without toJson, the number 3600000 would become "3.6e+06". */}}
 {{- define "last-ticket.strings" -}}
 {{- $strings := dict }}
@@ -68,9 +73,9 @@ readinessProbe:
   timeoutSeconds: 5
 {{- end }}
 
-{{/* The variables for the database of a service. Takes a list: .Values.postgres, and the name of the service. */}}
+{{/* The variables for the database of a service. Takes a list: the root context, and the name of the service. */}}
 {{- define "last-ticket.database" -}}
-{{- $postgres := first . }}
+{{- $postgres := (first .).Values.postgres }}
 {{- $url := $postgres.url | default "postgres://last_ticket@postgres:5432/shop" }}
 {{- $parameters := regexFind "[?].*" $url -}}
 - name: DATABASE_URL
@@ -79,7 +84,7 @@ readinessProbe:
   {{- if $postgres.url }}
   valueFrom: {secretKeyRef: {{ toJson $postgres.passwordSecret }}}
   {{- else }}
-  valueFrom: {secretKeyRef: {name: last-ticket, key: postgres}}
+  valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" (first .) }}, key: postgres}}
   {{- end }}
 {{- end }}
 
@@ -89,7 +94,7 @@ image: {{ .Values.image | quote }}
 env:
   - {name: BASE_URL, value: "http://front-door:8080"}
   - name: PRESENTER_TOKEN
-    valueFrom: {secretKeyRef: {name: last-ticket, key: presenter}}
+    valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: presenter}}
 {{ include "last-ticket.container" . }}
 {{- end }}
 

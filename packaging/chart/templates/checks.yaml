@@ -28,6 +28,6 @@
 {{- if ne $owner .Release.Name }}
   {{- fail (printf "This namespace has the shop %q or its data. Use that release name, or another namespace." $owner) }}
 {{- end }}
-{{- if and (not $secret) (not .Values.postgres.url) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "data-postgres-1") }}
-  {{- fail "The volume data-postgres-1 exists, but the Secret last-ticket with its password is gone. Restore the Secret, or use another namespace." }}
+{{- if and (not $secret) (not .Values.existingSecret) (not .Values.postgres.url) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "data-postgres-1") }}
+  {{- fail "The volume data-postgres-1 exists, but the Secret last-ticket with its password is gone. Restore the Secret, name yours in existingSecret, or use another namespace." }}
 {{- end }}

@@ -32,9 +32,9 @@ spec:
             - name: ALLOWED_HOSTS
               value: {{ concat $hosts (.Values.allowedHosts | default list) | join "," }}
             - name: PRESENTER_TOKEN
-              valueFrom: {secretKeyRef: {name: last-ticket, key: presenter}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: presenter}}
             - name: LOCK_CLIENT_TOKEN
-              valueFrom: {secretKeyRef: {name: last-ticket, key: lock-clients}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: lock-clients}}
           ports:
             - {name: http, containerPort: 8080}
           # Not /readyz: the page must stay reachable while the shop cannot sell, because it shows why.

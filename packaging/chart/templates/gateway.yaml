@@ -28,7 +28,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: LISTEN, value: "0.0.0.0:8401"}
             - {name: ALLOWED_HOSTS, value: "gateway.{{ .Release.Namespace }}.svc"}
-            {{- include "last-ticket.database" (list .Values.postgres "gateway") | nindent 12 }}
+            {{- include "last-ticket.database" (list $ "gateway") | nindent 12 }}
           ports:
             - {name: http, containerPort: 8401}
           {{- include "last-ticket.probes" "/readyz" | nindent 10 }}

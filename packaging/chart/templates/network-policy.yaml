@@ -1,3 +1,5 @@
+{{- /* After `helm upgrade --reuse-values` from an older chart, the value is missing. The policies then stay. */}}
+{{- if dig "enabled" true (.Values.networkPolicy | default dict) -}}
 # The services trust their callers, so only the shop's own pods may call them.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -34,3 +36,4 @@ spec:
   ingress:
     - ports:
         - port: 8080
+{{- end }}

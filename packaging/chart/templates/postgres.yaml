@@ -28,7 +28,7 @@ spec:
             - {name: POSTGRES_USER, value: last_ticket}
             - {name: POSTGRES_DB, value: postgres}
             - name: POSTGRES_PASSWORD
-              valueFrom: {secretKeyRef: {name: last-ticket, key: postgres}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: postgres}}
             # PostgreSQL must own its folder, and the volume itself belongs to root.
             - {name: PGDATA, value: /var/lib/postgresql/data/pgdata}
           ports:

@@ -46,17 +46,17 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: LISTEN, value: "0.0.0.0:{{ .port }}"}
             - {name: ALLOWED_HOSTS, value: "{{ .name }}.{{ $.Release.Namespace }}.svc"}
-            {{- include "last-ticket.database" (list $.Values.postgres .name) | nindent 12 }}
+            {{- include "last-ticket.database" (list $ .name) | nindent 12 }}
             - {name: EMBED_LOCK_NODE, value: "{{ .member }}"}
             - {name: EMBED_LOCK_NODE_IN, value: "{{ .name }}-1"}
             - name: LOCK_NODE_PEER_SECRET
-              valueFrom: {secretKeyRef: {name: last-ticket, key: lock-peers}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: lock-peers}}
             - name: LOCK_NODE_CLIENT_TOKEN
-              valueFrom: {secretKeyRef: {name: last-ticket, key: lock-clients}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: lock-clients}}
             - name: LOCK_NODE_ADMIN_TOKEN
-              valueFrom: {secretKeyRef: {name: last-ticket, key: lock-admin}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: lock-admin}}
             - name: LOCK_ADMIN_TOKEN # for `kubectl exec POD -- lockctl`
-              valueFrom: {secretKeyRef: {name: last-ticket, key: lock-admin}}
+              valueFrom: {secretKeyRef: {name: {{ include "last-ticket.secret" $ }}, key: lock-admin}}
           ports:
             - {name: http, containerPort: {{ .port }}}
             - {name: lock-clients, containerPort: 8501}
