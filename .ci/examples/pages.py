@@ -22,8 +22,6 @@ FIRST_MARKS = {
     "workshop/labs/*/lab-*.md": "by=services/last-ticket/tests/it/labs/by_hand.rs",
     "workshop/exercises/calls/*.md": "by=.ci/check-readme file=buy.sh",
 }
-# The pages of the labs link to one explanation of their blocks.
-INTRODUCTIONS = {"workshop/labs/en/lab-*.md": "workshop/labs/README.md", "workshop/labs/es/lab-*.md": "workshop/labs/LEEME.md"}
 
 
 @dataclass
@@ -48,7 +46,6 @@ class Example:
 def examples(page: str) -> Iterator[Example]:
     text = Path(page).read_text()
     first_marks = "".join(marks for pattern, marks in FIRST_MARKS.items() if fnmatch(page, pattern))
-    introduction = "".join(Path(file).read_text() for pattern, file in INTRODUCTIONS.items() if fnmatch(page, pattern))
     for found in FENCED_OR_INLINE.finditer(text):
         before = text[: found.start()]
         line = before.count("\n") + 1
@@ -57,7 +54,7 @@ def examples(page: str) -> Iterator[Example]:
             yield Example(f"{page}:{line}", code, shells_after(before), [], is_inline=True)
         elif found["language"] in ("", "sh", "bash", "zsh", "shell", "console"):
             marks = re.findall(r"skip=.*|\S+", found["marks"].strip() or first_marks)
-            yield Example(f"{page}:{line}", textwrap.dedent(found["code"]), shells_after(introduction + before), marks)
+            yield Example(f"{page}:{line}", textwrap.dedent(found["code"]), shells_after(before), marks)
             first_marks = ""
 
 
