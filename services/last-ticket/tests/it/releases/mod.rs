@@ -64,3 +64,4 @@ release!(of_432e785, "432e785");
 release!(of_77b3d8f, "77b3d8f");
 release!(of_70437ec, "70437ec");
 release!(of_138fb7f, "138fb7f");
+release!(of_f5e0f62, "f5e0f62");
