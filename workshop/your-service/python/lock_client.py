@@ -1,4 +1,4 @@
-"""A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.10.
+"""A client of Last Ticket's lock cluster. Copy this file: it needs only the standard library of Python 3.9 or newer.
 
     locks = LockClient(["http://127.0.0.1:8501", "http://127.0.0.1:8502", "http://127.0.0.1:8503"])
     with locks.lock("report", wait=10) as grant:  # in an `async def`, write `async with`
@@ -12,6 +12,8 @@ Python can raise Ctrl-C just before the end of a block begins. Then the lock is 
 The file has four parts: what you call, the protocol, HTTP, and one background thread that sends all requests. Your thread
 or task only waits for that thread, so a cancellation cannot interrupt the protocol.
 """
+
+from __future__ import annotations
 
 import _thread
 import asyncio
@@ -252,7 +254,7 @@ class _Request:
         self._owners_loop = _callers_loop()
         self._background = _background()
         self._released_at = math.inf
-        self._has_turn = asyncio.Event()
+        self._has_turn: asyncio.Event | None = None
         self._session: _Session | None = None
         self._closed: Future[None] | None = None
 
@@ -278,7 +280,8 @@ class _Request:
         return _now() > min(self.retry_until, self._released_at) + LAST_ANSWER_TIME
 
     def _wake(self) -> None:
-        self._has_turn.set()
+        if self._has_turn:
+            self._has_turn.set()
         if self._session:
             self._session.ended.set()
 
@@ -306,6 +309,10 @@ class _Request:
         """Most requests of a rush wait here. The keep-alives of hundreds of sessions would leave no time for the holder."""
         key = (self.client, frozenset(self.names))
         queue = self._background.queues.setdefault(key, [])
+        # Created here, because in Python 3.9 an event belongs to the loop of the thread that creates it.
+        self._has_turn = asyncio.Event()
+        if self.is_abandoned():  # `_wake` may have run already
+            self._has_turn.set()
         queue.append(self._has_turn)
         try:
             if len(queue) > SESSIONS_PER_LOCK and not await _wait_for_event(self._has_turn, self.wait_until - _now()):
@@ -514,10 +521,11 @@ class _Cluster:
 
     def _named_leader(self, answer: _Answer) -> _Node | None:
         # A node names the address behind the TLS proxy. A request to it would show the token and the session's id.
-        match answer.body:
-            case {"leader": {"client_url": str(url)}} if not self._tls and url.startswith("http://"):
-                with suppress(ValueError):
-                    return _Node.parse(url)
+        leader = answer.body.get("leader")
+        url = leader.get("client_url") if isinstance(leader, dict) else None
+        if not self._tls and isinstance(url, str) and url.startswith("http://"):
+            with suppress(ValueError):
+                return _Node.parse(url)
         return None
 
     async def _send_while_useful(self, node: _Node, call: _Call) -> _Answer | None:
@@ -710,6 +718,6 @@ async def _wait_for_event(event: asyncio.Event, timeout: float) -> bool:
 
 
 def _now() -> float:
-    # On Linux, `monotonic` stops while the machine sleeps. The session's time in the cluster continues.
-    clock = getattr(time, "CLOCK_BOOTTIME", None)
+    # On Linux and macOS, `time.monotonic` stops while the machine sleeps. These clocks continue, like the session's time in the cluster.
+    clock = getattr(time, "CLOCK_MONOTONIC" if sys.platform == "darwin" else "CLOCK_BOOTTIME", None)
     return time.monotonic() if clock is None else time.clock_gettime(clock)

@@ -4,6 +4,8 @@ The lock makes purchases take turns. The fencing token protects the stock from a
 the lock. The table `ticket` has no unique key on purpose: it would hide one of the two races.
 """
 
+from __future__ import annotations
+
 import signal
 import sqlite3
 import threading

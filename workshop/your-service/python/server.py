@@ -62,13 +62,13 @@ class Routes(BaseHTTPRequestHandler):
             self.close_connection = True  # the unread body would look like the next request
             return 413, {"error": f"send a Content-Length of at most {BODY_BYTES_MAX} bytes"}
         body = json_object(self.rfile.read(int(length)))
-        match self.command, self.path.partition("?")[0]:
-            case "POST", "/tickets":
-                return self.buy(body.get("buyer"), self.headers.get("Idempotency-Key", ""))
-            case "POST", "/reset":
-                return self.reset(body.get("seats"))
-            case "GET", "/tickets":
-                return 200, self.server.shop.count()
+        route = self.command, self.path.partition("?")[0]
+        if route == ("POST", "/tickets"):
+            return self.buy(body.get("buyer"), self.headers.get("Idempotency-Key", ""))
+        if route == ("POST", "/reset"):
+            return self.reset(body.get("seats"))
+        if route == ("GET", "/tickets"):
+            return 200, self.server.shop.count()
         return 404, {"error": "the routes are POST /tickets, GET /tickets and POST /reset"}
 
     def buy(self, buyer: object, key: str) -> Answer:

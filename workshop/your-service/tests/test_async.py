@@ -115,7 +115,10 @@ class AsyncTests(WithClients):
         await take(self.shared)
 
     def test_a_loop_that_is_closed_with_a_holder_and_waiters_leaves_nothing(self):
-        loop, holding = asyncio.new_event_loop(), asyncio.Event()
+        loop = asyncio.new_event_loop()
+        asyncio.set_event_loop(loop)  # Python 3.9 needs it for the event
+        self.addCleanup(asyncio.set_event_loop, None)
+        holding = asyncio.Event()
         loop.set_exception_handler(lambda *_: None)  # it would report the pending tasks
         tasks = [loop.create_task(hold(self.shared, holding)) for _ in range(4)]
         loop.run_until_complete(holding.wait())

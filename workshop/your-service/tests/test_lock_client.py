@@ -1,5 +1,6 @@
 """The Python lock client, against a real cluster."""
 
+import asyncio
 import sys
 import time
 from unittest.mock import patch
@@ -12,6 +13,24 @@ from lock_client import LockClient, LockError, LockTimeout, LockUnavailable
 
 
 class LockClientTests(WithClients):
+    def test_a_thread_without_an_event_loop_creates_no_event_as_python_3_9_requires(self):
+        class Event(asyncio.Event):
+            def __init__(self):
+                asyncio.get_running_loop()
+                super().__init__()
+
+        with patch("asyncio.Event", Event), self.client().lock("door", wait=PATIENCE) as grant:
+            self.assertGreater(grant.fencing_token, 0)
+
+    @patch("time.CLOCK_BOOTTIME", 7, create=True)  # its number on Linux; some builds of Python lack the name
+    def test_a_lock_is_lost_after_the_machine_has_slept(self):
+        read = time.clock_gettime
+        for system, counts_sleep in (("linux", time.CLOCK_BOOTTIME), ("darwin", time.CLOCK_MONOTONIC)):
+            with self.subTest(system), patch("sys.platform", system), self.client(ttl=300).lock(system, wait=PATIENCE) as grant:
+                self.assertFalse(grant.is_lost())
+                with patch("time.clock_gettime", lambda clock: read(clock) + 3600 * (clock == counts_sleep)):
+                    self.assertTrue(grant.is_lost())
+
     def test_threads_that_share_a_client_take_turns_with_growing_tokens(self):
         client, steps = self.client(), []
 
