@@ -25,6 +25,7 @@ RULES = [
     ("zsh", "bare", COMMAND + r"(?:shopt|read -\w*[ap]|export -f)\b", "only bash has this command"),
     ("zsh", "expanded", r"\$\w+(?::[aAcefFghlPqQrstuwW&]|\[)", "zsh takes :x or [ after a variable for an operator; write ${name}"),
     ("zsh", "expanded", r"\$\{\w+\[[^@*]", "arrays begin at 1 in zsh, and at 0 in bash"),
+    ("zsh", "expanded", r"\([^()]*\$RANDOM|\$RANDOM.* [|&](?:\s|$)", "in a subshell, zsh repeats the same $RANDOM; set a variable first"),
     ("zsh", "whole", COMMAND + r"echo [^|;\n]*\\[\\0abcefntuvx]", "the echo of zsh replaces backslashes; use printf"),
     ("any", "expanded", r"![^\s=(]", "! repeats an earlier command, also in double quotes; use single quotes"),
     ("any", "whole", r"\t", "a pasted tab completes a word; use spaces"),

@@ -25,6 +25,8 @@ MISTAKES = [
     ('docker pull "$image:latest"', "operator", 'docker pull "${image}:latest" $host:80'),
     ("cat <<END\n$image:latest\nEND", "operator", "cat <<'END'\n$image:latest\nEND"),
     ("echo ${urls[0]}", "arrays", 'echo "${urls[@]}"'),
+    ('sale=$(curl -H "Key: $RANDOM")', "$RANDOM", "now=$(date) key=$RANDOM"),
+    ('curl -H "Key: $RANDOM" | jq', "$RANDOM", 'curl -H "Key: $RANDOM"'),
     (r"echo 'a\nb'", "backslashes", r"printf 'a\nb'"),
     ('echo "sold!out"', "earlier command", "echo 'sold!out'; ! [ a != b ]"),
     ("if true; then\n\tls\nfi", "tab", "if true; then\n  ls\nfi"),
@@ -82,7 +84,7 @@ class CheckExamples(unittest.TestCase):
         self.assertNotIn("", self.check("--marks", [block("true", mark) for mark in marks]))
 
     def test_a_block_for_bash_fails_in_the_real_zsh(self):
-        codes = ["[ a ] # comment", "echo a?b", 'a="1 = 2"; ! test $a || false', "status=1", "a=B; [ $a:latest = B:latest ]"]
+        codes = ["[ a ] # comment", "f() { # comment\ntrue; }; f", "echo a?b", 'a="1 = 2"; ! test $a || false', "status=1", "a=B; [ $a:latest = B:latest ]"]
         for code, found in zip(codes, self.paste(*map(block, codes))):
             self.assertIn(" in zsh ", found, code)
             self.assertNotIn(" in bash ", found, code)
