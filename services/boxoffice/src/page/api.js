@@ -1,5 +1,6 @@
 // Sends requests to the front door.
 
+import { tabStorage } from "./storage.js";
 import { explain, ifEnglish, t } from "./words.js";
 
 let signedIn = signIn();
@@ -14,11 +15,11 @@ async function signIn() {
   if (!secret) return;
   // The room can see the address bar.
   history.replaceState(null, "", location.pathname + location.search);
-  if (kind === "token") return sessionStorage.setItem("presenter-token", secret);
+  if (kind === "token") return tabStorage.setItem("presenter-token", secret);
   const answer = await fetch("/v1/sign-in", { method: "POST", headers: { authorization: `Bearer ${secret}` } })
     .then((response) => response.json())
     .catch(() => null);
-  if (answer?.token) sessionStorage.setItem("presenter-token", answer.token);
+  if (answer?.token) tabStorage.setItem("presenter-token", answer.token);
   else askForToken(null, answer?.detail, t("This link is used or too old."));
 }
 
@@ -26,16 +27,19 @@ async function signIn() {
 export async function ask(method, path, request = {}) {
   const { body, headers, timeoutMs, mayPrompt = true } = request;
   await signedIn;
-  const token = sessionStorage.getItem("presenter-token");
+  const token = tabStorage.getItem("presenter-token");
   const began = performance.now();
   const took = () => performance.now() - began;
+  // `AbortSignal.timeout` needs iOS 16.
+  const deadline = new AbortController();
+  const timer = timeoutMs && setTimeout(() => deadline.abort(), timeoutMs);
   try {
     const response = await fetch(path, {
       method,
       headers: { ...(body === undefined ? {} : { "content-type": "application/json" }), ...(token && { authorization: `Bearer ${token}` }), ...headers },
       body: body === undefined ? undefined : JSON.stringify(body),
       cache: "no-store",
-      signal: timeoutMs && AbortSignal.timeout(timeoutMs),
+      signal: deadline.signal,
     });
     const text = await response.text();
     const answer = parse(text);
@@ -51,19 +55,21 @@ export async function ask(method, path, request = {}) {
     };
   } catch {
     return { ok: false, status: 0, body: null, replayed: false, servedBy: null, ms: took(), words: t("No answer. Is the shop still running?") };
+  } finally {
+    clearTimeout(timer);
   }
 }
 
 /** Asks for the presenter's token, except if another request has just done so. Returns whether there is a new token. */
 function askForToken(used, detail, why = t("This needs the presenter's token.")) {
-  if (sessionStorage.getItem("presenter-token") === used) {
+  if (tabStorage.getItem("presenter-token") === used) {
     const where = t("The shop has printed it at its start, or has read it from PRESENTER_TOKEN. On Kubernetes, see helm status. Under Docker Compose:");
     const words = ifEnglish(detail) ?? `${why} ${where} docker compose exec boxoffice cat /secrets/presenter`;
     const entered = prompt(`${words}\n\n${t("Presenter's token:")}`)?.trim();
     if (!entered) return false;
-    sessionStorage.setItem("presenter-token", entered);
+    tabStorage.setItem("presenter-token", entered);
   }
-  return sessionStorage.getItem("presenter-token") !== used;
+  return tabStorage.getItem("presenter-token") !== used;
 }
 
 function parse(text) {

@@ -1,5 +1,6 @@
 // Helpers to build the page. They insert all values as text, never as HTML, because any buyer can choose a name.
 
+import { browserStorage } from "./storage.js";
 import { t } from "./words.js";
 
 export const byId = (id) => document.getElementById(id);
@@ -45,11 +46,11 @@ export function refuseSeparators() {
 /** Prepares the button that switches between light and dark. */
 export function switchTheme() {
   const root = document.documentElement;
-  const saved = localStorage.getItem("theme");
+  const saved = browserStorage.getItem("theme");
   if (saved) root.dataset.theme = saved;
   byId("theme").addEventListener("click", () => {
     const dark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
     root.dataset.theme = dark ? "light" : "dark";
-    localStorage.setItem("theme", root.dataset.theme);
+    browserStorage.setItem("theme", root.dataset.theme);
   });
 }

@@ -2,13 +2,13 @@
 // A lab that has run requests step by step also has their pictures.
 
 import { byId, make, say } from "./dom.js";
+import { invitation } from "./invitation.js";
 import { on } from "./live.js";
 import { drawRace } from "./pictures/race.js";
 import { fill, find } from "./view.js";
 import { t } from "./words.js";
 
 const row = (cells, at) => make("tr", {}, ...cells.map((cell) => make(at ? "td" : "th", {}, cell)));
-const canPhonesReach = !/^(localhost$|127\.|\[::1\])/.test(location.hostname);
 
 let shown;
 let newestPoll;
@@ -34,9 +34,7 @@ export function showLab(lab) {
 }
 
 function questionOf({ question }) {
-  const code = canPhonesReach ? make("div", { class: "invitation" },
-    make("img", { src: `/qr.svg?origin=${encodeURIComponent(location.origin)}`, alt: "" }), make("p", {}, `${location.host}/buy`)) : null;
-  const room = make("div", { class: "room" }, code, make("p", { class: "answered" }));
+  const room = make("div", { class: "room" }, make("div", { class: "invitation" }), make("p", { class: "answered" }));
   return [make("div", { class: "asking" }, make("p", { class: "question" }, question), make("ol", { class: "guesses" }), room)];
 }
 
@@ -57,7 +55,7 @@ function resultOf({ question, result, why, scenes = [] }) {
 }
 
 /** Shows the guesses with the letters that they have on the phones, and what the room has answered. */
-function drawPoll() {
+export function drawPoll() {
   const lab = shown && JSON.parse(shown);
   if (!lab) return;
   const poll = newestPoll?.id.startsWith("lab-") && newestPoll.question === lab.question ? newestPoll : undefined;
@@ -70,7 +68,9 @@ function drawPoll() {
   }));
   if (lab.why) return;
   const isOpen = poll && !poll.is_closed;
-  find("#lab .room").hidden = !poll?.answered && !(isOpen && canPhonesReach);
-  if (canPhonesReach) find("#lab .invitation").hidden = !isOpen;
+  const invites = isOpen && invitation.isReachable;
+  find("#lab .room").hidden = !poll?.answered && !invites;
+  find("#lab .invitation").hidden = !invites;
+  fill(find("#lab .invitation"), invites ? [make("img", { src: invitation.qrCode, alt: "" }), make("p", {}, invitation.address)] : []);
   say(find("#lab .answered"), `${t("Answers: {0}", poll?.answered ?? 0)}${isOpen ? "" : `\n${t("The vote is closed.")}`}`);
 }

@@ -4,11 +4,12 @@
 // none. So all tabs share one stream, which ends with the last tab. The front door then removes this page's faults and scene.
 
 import { freshKey } from "./api.js";
+import { browserStorage } from "./storage.js";
 import { connect, disconnect } from "./stream.js";
 
 /** The name of this browser's page, for `?page=`. */
-export const PAGE = localStorage.getItem("page") ?? freshKey();
-localStorage.setItem("page", PAGE);
+export const PAGE = browserStorage.getItem("page") ?? freshKey();
+browserStorage.setItem("page", PAGE);
 
 /** @type {[string, (data: any) => void][]} */
 const handlers = [];

@@ -3,6 +3,8 @@
 // The log has neither. Each service has its own names for locks. The locks of a purchase key and of a payment come with each
 // sale. An event's lock is shared by all buyers, so it has a buyer only in a scene, or in a purchase that this page has sent.
 
+import { tabStorage } from "./storage.js";
+
 /**
  * @typedef {import("./log-window.js").Entry} Entry
  * @typedef {{ lock: string, buyer: string, after: number, until?: number }} Turn the indexes of the log during one purchase
@@ -18,7 +20,7 @@ export class Askers {
   /** @type {Map<string | number, string>} */
   #buyers = new Map();
   /** @type {Turn[]} The newest first. They survive a reload. */
-  #turns = JSON.parse(sessionStorage.getItem("log-turns") ?? "[]");
+  #turns = JSON.parse(tabStorage.getItem("log-turns") ?? "[]");
 
   /**
    * Returns the service and the buyer of an entry. Each is empty if it is not known.
@@ -49,7 +51,7 @@ export class Askers {
   /** @param {Turn} turn a new one, or one that has changed */
   save(turn) {
     this.#turns = [...new Set([turn, ...this.#turns])].slice(0, TURNS_MAX);
-    sessionStorage.setItem("log-turns", JSON.stringify(this.#turns));
+    tabStorage.setItem("log-turns", JSON.stringify(this.#turns));
   }
 
   /**

@@ -5,7 +5,8 @@ import { listen } from "./cluster.js";
 import { byId, make, say, switchTheme, refuseSeparators } from "./dom.js";
 import * as faults from "./faults.js";
 import { explainRefusals } from "./forms.js";
-import { showLab } from "./lab.js";
+import { followInvitation, invitation } from "./invitation.js";
+import { drawPoll, showLab } from "./lab.js";
 import { Lane } from "./lane.js";
 import * as log from "./log.js";
 import * as money from "./money.js";
@@ -164,6 +165,13 @@ function showTimeline() {
 
 // --- phones ---
 
+function showInvitation() {
+  say(byId("address"), invitation.address);
+  byId("unreachable").hidden = invitation.isReachable;
+  if (location.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = invitation.qrCode;
+  drawPoll();
+}
+
 /** Opens a sale for the phones. The front door takes the strategy from the event's id. */
 async function sellToRoom(strategy) {
   if (!byId("send").reportValidity()) return;
@@ -201,7 +209,7 @@ function showPanel() {
     }
   }
   if (["#cluster", "#faults", "#log"].includes(location.hash)) faults.refresh();
-  if (location.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = `/qr.svg?origin=${encodeURIComponent(location.origin)}`;
+  showInvitation();
   showTimeline();
 }
 
@@ -220,8 +228,7 @@ byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((la
 byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
 byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
 for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
-say(byId("address"), `${location.host}/buy`);
-byId("unreachable").hidden = !/^(localhost|127\.|\[::1\])/.test(location.hostname);
+followInvitation(showInvitation);
 addEventListener("hashchange", showPanel);
 addEventListener("resize", showTimeline);
 showPanel();

@@ -1,55 +1,116 @@
 // Keeps a connection to `/v1/stream`. This file is also the shared worker that does so for all tabs.
+//
+// Some proxies forward an answer only when it is complete, or when their buffer is full. So if the stream is silent, the page also
+// asks for a short stream, which ends after half a second. If that one arrives first, the page continues with short streams.
 
-const MESSAGES = ["open", "error", "alive", "topology", "locks", "lab", "cleared", "scene", "round", "sales", "audience"];
+const MESSAGES = ["alive", "topology", "locks", "lab", "cleared", "scene", "round", "sales", "audience"];
 const RETRY_MS = 1000;
-/** The server sends `alive` once per second. After this time without it, the page's data counts as old. */
+/** The server sends `alive` once per second. After this time without it, the page tries a short stream. */
+const LATE_MS = 1500;
+/** After this time without `alive`, the page's data counts as old. */
 const SILENT_MS = 3000;
 /** A paused shop continues on the same connection. One that the network has lost must be replaced. */
-const DEAD_MS = 12_000;
+const DEAD_MS = 15_000;
 
 /** @typedef {{ name: string, data?: string }} Message */
 
-/** @type {EventSource | undefined} */
-let source;
-let retry = 0;
-let watchdog = 0;
+class Connection {
+  /** @type {EventSource | undefined} */
+  #short;
+  #endless;
+  /** @type {number[]} */
+  #timers = [];
+  /** @type {Map<string, string | undefined>} The last data of each message. Each short stream repeats the whole state. */
+  #delivered = new Map();
+  #isOpen = false;
+
+  /**
+   * @param {string} page
+   * @param {(message: Message) => void} deliver
+   */
+  constructor(page, deliver) {
+    this.page = page;
+    this.deliver = deliver;
+    this.#endless = this.#listen("", () => this.#fail(), (message) => {
+      if (message.name === "alive") this.#short?.close();
+      this.#receive(message);
+    });
+    this.#watch();
+  }
+
+  close() {
+    for (const timer of this.#timers) clearTimeout(timer);
+    this.#endless.close();
+    this.#short?.close();
+  }
+
+  /** @type {(query: string, onEnd: () => void, onMessage: (message: Message) => void) => EventSource} */
+  #listen(query, onEnd, onMessage) {
+    const source = new EventSource(`/v1/stream?page=${this.page}${query}`);
+    for (const name of MESSAGES) source.addEventListener(name, ({ data }) => onMessage({ name, data }));
+    source.addEventListener("error", onEnd);
+    return source;
+  }
+
+  #readShortStream() {
+    /** @type {Message[]} */
+    const messages = [];
+    const onEnd = () => {
+      if (!messages.length) return this.#fail();
+      this.#endless.close();
+      this.#readShortStream();
+      for (const message of messages) if (this.#delivered.get(message.name) !== message.data) this.#receive(message);
+    };
+    this.#short?.close();
+    this.#short = this.#listen("&end_after=500ms", onEnd, (message) => messages.push(message));
+  }
+
+  /** @param {Message} message */
+  #receive(message) {
+    if (!this.#isOpen) this.#report(true);
+    if (message.name === "alive") this.#watch();
+    this.#delivered.set(message.name, message.data);
+    this.deliver(message);
+  }
+
+  #watch() {
+    for (const timer of this.#timers) clearTimeout(timer);
+    this.#timers = [
+      setTimeout(() => this.#endless.readyState !== EventSource.CLOSED && this.#readShortStream(), LATE_MS),
+      setTimeout(() => this.#report(false), SILENT_MS),
+      setTimeout(() => connect(this.page, this.deliver), DEAD_MS),
+    ];
+  }
+
+  /** The browser would not reconnect after an answer such as 503. */
+  #fail() {
+    this.close();
+    this.#timers = [setTimeout(() => connect(this.page, this.deliver), RETRY_MS)];
+    this.#report(false);
+  }
+
+  /** @param {boolean} isOpen */
+  #report(isOpen) {
+    this.#isOpen = isOpen;
+    this.deliver({ name: isOpen ? "open" : "error" });
+  }
+}
+
+/** @type {Connection | undefined} */
+let connection;
 
 /**
  * Opens a new connection in place of the old one. The server begins with its whole state.
  * @param {string} page
- * @param {(message: Message) => void} deliver
+ * @param {(message: Message) => void} deliver also gets "open" when messages begin to arrive, and "error" when they have stopped
  */
 export function connect(page, deliver) {
   disconnect();
-  source = new EventSource(`/v1/stream?page=${page}`);
-  let isSilent = false;
-  const watch = () => {
-    clearTimeout(watchdog);
-    clearTimeout(retry);
-    watchdog = setTimeout(() => {
-      isSilent = true;
-      deliver({ name: "error" });
-      retry = setTimeout(() => connect(page, deliver), DEAD_MS);
-    }, SILENT_MS);
-  };
-  watch();
-  source.addEventListener("alive", () => {
-    if (isSilent) deliver({ name: "open" });
-    isSilent = false;
-    watch();
-  });
-  for (const name of MESSAGES) source.addEventListener(name, ({ data }) => deliver({ name, data }));
-  source.addEventListener("error", () => {
-    // The browser would not reconnect after an answer such as 503.
-    disconnect();
-    retry = setTimeout(() => connect(page, deliver), RETRY_MS);
-  });
+  connection = new Connection(page, deliver);
 }
 
 export function disconnect() {
-  clearTimeout(watchdog);
-  clearTimeout(retry);
-  source?.close();
+  connection?.close();
 }
 
 if ("onconnect" in self) {

@@ -18,7 +18,7 @@ export function find(selector, parent = document) {
  * @param {boolean} isEnabled
  */
 export function enable(button, isEnabled) {
-  button.ariaDisabled = String(!isEnabled);
+  button.setAttribute("aria-disabled", String(!isEnabled));
 }
 
 /**
@@ -26,7 +26,7 @@ export function enable(button, isEnabled) {
  * @param {() => void} action is called if the button is usable
  */
 export function onPress(button, action) {
-  button.addEventListener("click", () => button.ariaDisabled === "true" || action());
+  button.addEventListener("click", () => button.getAttribute("aria-disabled") === "true" || action());
 }
 
 /**
@@ -50,7 +50,8 @@ export const sleep = (ms) => new Promise((wake) => setTimeout(wake, ms));
  */
 export async function whileShown(element, pauseMs, work) {
   for (;;) {
-    if (!document.hidden && !element.closest("[hidden]")) await work().catch(reportError);
+    // `reportError` needs iOS 15.4.
+    if (!document.hidden && !element.closest("[hidden]")) await work().catch(window.reportError ?? console.error);
     await sleep(pauseMs);
   }
 }

@@ -7,13 +7,14 @@ import SALE from "./pictures/spanish/sale.js";
 import { STAGE } from "./spanish.js";
 import { PROBLEMS } from "./spanish-problems.js";
 import { WORKBENCH } from "./spanish-workbench.js";
+import { browserStorage } from "./storage.js";
 import TALK from "./talk/spanish.js";
 
 const SPANISH = { ...STAGE, ...WORKBENCH, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
 
 const chosen = new URLSearchParams(location.search).get("lang");
-if (chosen) localStorage.setItem("lang", chosen);
-const isSpanish = (chosen ?? localStorage.getItem("lang") ?? navigator.language).startsWith("es");
+if (chosen) browserStorage.setItem("lang", chosen);
+const isSpanish = (chosen ?? browserStorage.getItem("lang") ?? navigator.language).startsWith("es");
 export const LANGUAGE = isSpanish ? "es" : "en";
 
 /** Returns the text in the language of the page, with the values in place of {0}, {1} and so on. */
@@ -26,7 +27,7 @@ export const ifEnglish = (sentence) => (isSpanish ? undefined : sentence);
 
 /** Explains the error with this name. `problem` is the server's document about it, if there is one. */
 export function explain(name, status, problem) {
-  if (isSpanish && Object.hasOwn(PROBLEMS, name)) {
+  if (isSpanish && typeof PROBLEMS[name] === "string") {
     const fields = problem?.errors?.map(({ pointer }) => pointer).filter(Boolean).join(", ");
     return fields ? `${PROBLEMS[name]} ${t("Fields: {0}.", fields)}` : PROBLEMS[name];
   }
@@ -42,7 +43,7 @@ export function translate() {
     const text = texts.currentNode.data.trim();
     if (text) texts.currentNode.data = texts.currentNode.data.replace(text, () => t(text));
   }
-  for (const element of document.querySelectorAll("[aria-label]")) element.ariaLabel = t(element.ariaLabel);
+  for (const element of document.querySelectorAll("[aria-label]")) element.setAttribute("aria-label", t(element.getAttribute("aria-label")));
   for (const field of document.querySelectorAll("input[placeholder]")) field.placeholder = t(field.placeholder);
   for (const field of document.querySelectorAll("input[value]")) field.defaultValue = t(field.defaultValue);
   const other = document.getElementById("language");

@@ -1,20 +1,21 @@
 // What one phone remembers across reloads, and how it calls the shop over a network that loses requests.
 
 import { ask, freshKey } from "../api.js";
+import { browserStorage } from "../storage.js";
 
 /** @typedef {Awaited<ReturnType<typeof ask>>} Reply */
 
 export const TIMEOUT_MS = 5000;
 
 /** The random name under which this phone joins and answers. */
-export const PHONE = localStorage.getItem("voter") ?? freshKey();
-localStorage.setItem("voter", PHONE);
+export const PHONE = browserStorage.getItem("voter") ?? freshKey();
+browserStorage.setItem("voter", PHONE);
 
 /** @type {(name: string) => any} Returns null if nothing is stored. */
-export const recall = (name) => JSON.parse(localStorage.getItem(name) ?? "null");
+export const recall = (name) => JSON.parse(browserStorage.getItem(name) ?? "null");
 
 /** @type {(name: string, value: unknown) => void} */
-export const remember = (name, value) => localStorage.setItem(name, JSON.stringify(value));
+export const remember = (name, value) => browserStorage.setItem(name, JSON.stringify(value));
 
 /** @type {(path: string) => Promise<Reply>} */
 export const read = (path) => ask("GET", path, { timeoutMs: TIMEOUT_MS });

@@ -3,6 +3,7 @@
 import { slug } from "../api.js";
 import { make, say } from "../dom.js";
 import { money } from "../price.js";
+import { browserStorage } from "../storage.js";
 import { judgeSeat } from "../verdicts.js";
 import { fill, find } from "../view.js";
 import { t } from "../words.js";
@@ -23,7 +24,7 @@ const form = find("#sale form");
 const name = /** @type {HTMLInputElement} */ (find("#buyer"));
 
 name.placeholder = GUEST;
-name.value = localStorage.getItem("buyer") ?? "";
+name.value = browserStorage.getItem("buyer") ?? "";
 find("#sale .emblem").append(sign("seat"));
 
 /**
@@ -41,7 +42,7 @@ export function showSale(room, purchase, isCurrent) {
   form.hidden = !canBuy;
   form.onsubmit = (submit) => {
     submit.preventDefault();
-    localStorage.setItem("buyer", name.value.trim());
+    browserStorage.setItem("buyer", name.value.trim());
     purchase.buy(name.value.trim() || GUEST);
   };
   showScreen("sale", id);

@@ -1,6 +1,6 @@
 // What the screens of a phone have in common: only one is shown, and they use the icons of the pictures.
 
-import { icon, shape } from "../pictures/draw.js";
+import { icon, shape } from "../pictures/shape.js";
 import { find } from "../view.js";
 
 /** The part of the plane that shows each icon: x, y, width and height. */

@@ -3,9 +3,11 @@
 // Coordinates are those of a slide of 1280 × 720. A `look` is a list of classes from `pictures.css`, such as "t28 bold ana".
 // Words are always inserted as text, because any buyer can choose a name.
 
-import { ICONS } from "./icons.js";
+import { icon, shape } from "./shape.js";
 
-/** @typedef {Node | string | false | null | undefined} Child a child that is `false` or missing is left out */
+export { icon, shape };
+
+/** @typedef {import("./shape.js").Child} Child */
 
 /** The part of a slide between its question and its lesson: x, y, width and height. */
 const MIDDLE = [56, 120, 1168, 510];
@@ -14,19 +16,6 @@ const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("c
 
 // Words can be measured only when their font is there. Without it, the browser uses another one.
 await Promise.allSettled([400, 700].map((weight) => document.fonts.load(`${weight} 20px ${FONT}`)));
-
-/**
- * @param {string} tag
- * @param {Record<string, string | number | undefined>} attributes
- * @param {Child[]} children
- * @returns {SVGElement}
- */
-export function shape(tag, attributes, ...children) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) if (value !== undefined) element.setAttribute(name, String(value));
-  for (const child of children) if (child) element.append(child);
-  return element;
-}
 
 /**
  * Creates a whole picture.
@@ -57,10 +46,6 @@ export function arrow(from, to, y, look) {
   const back = 11 * Math.sign(from - to);
   return group("", line(`M${from} ${y}H${to}`, look), line(`M${to + back} ${y - 10}L${to} ${y}l${back} 10`, `${look} solid`));
 }
-
-/** @type {(name: keyof ICONS, x: number, y: number, scale?: number, look?: string) => SVGElement} */
-export const icon = (name, x, y, scale = 1, look = "") =>
-  shape("g", { transform: `translate(${x} ${y}) scale(${scale})`, class: look }, ...ICONS[name].map(([d, part]) => shape("path", { d, class: part })));
 
 /** @type {(x: number, y: number, look: string, ...words: Child[]) => SVGElement} One line of text; y is its baseline. */
 export const text = (x, y, look, ...words) => shape("text", { x, y, class: look }, ...words);

@@ -1,19 +1,21 @@
 // The pictures of the first and the last slide.
 
 import { t } from "../words.js";
-import { box, group, icon, line, moved, picture, shape, text } from "./draw.js";
+import { box, group, icon, line, moved, picture, shape, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
 
-const LOOPBACK = /^(localhost$|127\.|\[::1\])/;
+/** @typedef {import("../invitation.js").Invitation} Invitation */
+
+const ADDRESS_WIDTH = 330;
 
 /**
  * Draws Ana, Ben and the last seat, and the ticket with which phones join.
- * @param {URL} shop the address in the browser
+ * @param {Invitation} invitation
  * @param {number} phones how many have joined
  */
-export function drawLobby(shop, phones) {
+export function drawLobby(invitation, phones) {
   const words = t("One seat. Two buyers. The same instant.");
-  const invites = phones > 0 || !LOOPBACK.test(shop.hostname);
+  const invites = phones > 0 || invitation.isReachable;
   /** @type {(name: "ana" | "ben", x: number, words: string) => SVGElement} */
   const buyer = (name, x, words) => moved(x, 0,
     box(-78, 296, 156, 52, name, 26), shape("path", { d: "M-10 347l10 13 10-13z", class: name }),
@@ -23,18 +25,32 @@ export function drawLobby(shop, phones) {
     moved(invites ? 434 : 640, 0,
       shape("path", { d: "M-44 216h88l126 346H-170z", class: "well dim" }), shape("ellipse", { cy: 562, rx: 170, ry: 30, class: "edge" }),
       icon("seat", 0, 568, 2.6), buyer("ana", -292, "Ana"), buyer("ben", 292, "Ben")),
-    invites ? moved(856, 140, drawInvitation(shop, phones)) : text(1216, 176, "t20 end soft", t("Phones can play along: see docs/demo.md")),
+    invites ? moved(856, 140, drawInvitation(invitation, phones)) : text(1216, 176, "t20 end soft", t("Phones can play along: see docs/demo.md")),
   ]);
 }
 
-/** @type {(shop: URL, phones: number) => SVGElement} */
-const drawInvitation = (shop, phones) => group("day", group("ink",
-  shape("path", { d: "M20 0h320q20 0 20 20v370a16 16 0 0 0 0 32v44q0 20-20 20H20q-20 0-20-20v-44a16 16 0 0 0 0-32V20q0-20 20-20z", class: "white" }),
-  shape("image", { href: `/qr.svg?origin=${encodeURIComponent(shop.origin)}`, x: 20, y: 46, width: 320, height: 320 }),
-  text(180, 48, "t32 bold middle", t("Play along")),
-  fitted(180, 382, 330, 24, "middle", `${shop.host}/buy`),
-  line("M30 406h300", "thin grey dashed"),
-  text(180, 462, "joined t46 bold middle", t("{0} joined", phones))));
+/** @type {(invitation: Invitation, phones: number) => SVGElement} */
+function drawInvitation({ address, qrCode }, phones) {
+  const lines = breakAddress(address);
+  const size = 344 - 24 * lines.length;
+  return group("day", group("ink",
+    shape("path", { d: "M20 0h320q20 0 20 20v370a16 16 0 0 0 0 32v44q0 20-20 20H20q-20 0-20-20v-44a16 16 0 0 0 0-32V20q0-20 20-20z", class: "white" }),
+    shape("image", { href: qrCode, x: 180 - size / 2, y: 46, width: size, height: size }),
+    text(180, 48, "t32 bold middle", t("Play along")),
+    group("address", ...lines.map((words, at) => fitted(180, 62 + size + 24 * at, ADDRESS_WIDTH, lines.length > 1 ? 20 : 24, "middle", words))),
+    line("M30 406h300", "thin grey dashed"),
+    text(180, 462, "joined t46 bold middle", t("{0} joined", phones))));
+}
+
+/** @type {(address: string) => string[]} The name of a tunnel needs several lines. They begin at a dot or a hyphen, if possible. */
+function breakAddress(address) {
+  const fits = (/** @type {string} */ words) => widthOf(words, "t20") <= ADDRESS_WIDTH;
+  const lines = [""];
+  for (const part of address.split(/(?=[.-])/).flatMap((part) => (fits(part) ? part : [...part]))) {
+    lines.push(fits(lines.at(-1) + part) ? lines.pop() + part : part);
+  }
+  return lines;
+}
 
 /**
  * Draws three numbered rows.

@@ -4,6 +4,7 @@
 // so those of the talk end with the talk's own tab.
 
 import { freshKey } from "../api.js";
+import { tabStorage } from "../storage.js";
 import { connect } from "../stream.js";
 
 /**
@@ -12,8 +13,8 @@ import { connect } from "../stream.js";
  */
 
 /** The name of this tab, for `?page=`. It stays the same after a reload. */
-export const PAGE = sessionStorage.getItem("talk-page") ?? freshKey();
-sessionStorage.setItem("talk-page", PAGE);
+export const PAGE = tabStorage.getItem("talk-page") ?? freshKey();
+tabStorage.setItem("talk-page", PAGE);
 
 /** Several times the sales of one beat. */
 const SALES_MAX = 1000;

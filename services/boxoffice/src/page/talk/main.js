@@ -1,5 +1,7 @@
 // Starts the talk, and connects its player with the keys, the address, the shop's stream and the window with the notes.
 
+import { followInvitation } from "../invitation.js";
+import { tabStorage } from "../storage.js";
 import { disconnect } from "../stream.js";
 import { find } from "../view.js";
 import { translate } from "../words.js";
@@ -15,7 +17,7 @@ const VIEWS = /^#(seats|money|log|steps|lab|scores|timeline|cluster|faults|phone
 const notes = new BroadcastChannel("talk");
 const player = new Player(redraw);
 /** @type {{ visit?: import("./player.js").Visit, startedAt?: number, explains?: boolean }} What outlasts a reload. */
-const kept = JSON.parse(sessionStorage.getItem("talk") ?? "{}");
+const kept = JSON.parse(tabStorage.getItem("talk") ?? "{}");
 /** The beat that the address names. */
 let linked = "";
 /** @type {string | undefined} The last message about a lab. */
@@ -24,7 +26,7 @@ let lab;
 function redraw() {
   kept.visit = player.visit;
   kept.startedAt = player.visit.at ? (kept.startedAt ?? Date.now()) : undefined;
-  sessionStorage.setItem("talk", JSON.stringify(kept));
+  tabStorage.setItem("talk", JSON.stringify(kept));
   if (linked !== player.beat.id) history.replaceState(null, "", `#${(linked = player.beat.id)}`);
   // A page that fills the whole screen is on a projector, and there the presenter explains.
   const explains = kept.explains ?? (!document.fullscreenElement && innerHeight < screen.height);
@@ -108,6 +110,7 @@ function start() {
   else player.open(at);
   connectControls();
   connectStream();
+  followInvitation(redraw);
 }
 
 if (VIEWS.test(location.hash)) followLink();

@@ -25,6 +25,9 @@ const until = (shop, facts, isReached) => shop.until(async () => {
 /** @param {View} view */
 const isWhole = ({ majority, isolated }) => majority.state === "majority" && majority.count === 3 && !isolated.length;
 
+/** @param {View} view An old leader replaces its entry first, and copies the rest of the log a moment later. */
+const isCopied = ({ members, leader }) => members.find(({ id }) => id === leader)?.rows?.every(({ copies }) => copies === 3);
+
 /** @type {import("./index.js").Play<Facts>} */
 export const leader = {
   place: "cluster",
@@ -54,7 +57,7 @@ export const leader = {
     async (shop, facts) => {
       await until(shop, facts, ({ fate, isolated }) => fate === "stuck" || expect(isolated.length, INTERRUPTED));
       await shop.call("DELETE", `/v1/faults/raft.peer/${facts.cut}`);
-      await until(shop, facts, (view) => view.fate === "replaced" && isWhole(view));
+      await until(shop, facts, (view) => view.fate === "replaced" && isWhole(view) && isCopied(view));
     },
   ],
   check: async (shop, { view, cut }) => view?.isolated.length && shop.expectArmed(`raft.peer/${cut}`),
