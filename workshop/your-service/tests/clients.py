@@ -48,9 +48,11 @@ class WithClients(WithServers):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
                 if cut_off.is_set():
                     return
-                seen.append((self.command, self.path, body))
+                # A copy that ends with this request, because a keep-alive can arrive before the answer.
+                so_far = [*seen, (self.command, self.path, body)]
+                seen.append(so_far[-1])
                 status, answer = request(leader, self.command, self.path, body, dict(self.headers))
-                if not loses_reply(seen):
+                if not loses_reply(so_far):
                     self.send_response_only(status)
                     self.end_headers()
                     self.wfile.write(json.dumps(answer).encode() if answer else b"")
