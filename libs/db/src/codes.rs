@@ -3,10 +3,8 @@
 //! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), where the first two
 //! characters of a code are its class, and [SQLite's result codes](https://www.sqlite.org/rescode.html), where the low byte is.
 
-use sqlx::{
-    error::DatabaseError,
-    postgres::{PgDatabaseError, PgSeverity},
-};
+use sqlx::error::DatabaseError;
+use sqlx_postgres::{PgDatabaseError, PgSeverity};
 
 /// Why a statement has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,10 +5,9 @@ use futures::{
     future::{self, BoxFuture},
     stream::{self, BoxStream},
 };
-use sqlx::{
-    Describe, Either, Execute, Executor, PgConnection, SqlStr, Sqlite, SqliteConnection,
-    sqlite::{SqliteQueryResult, SqliteRow, SqliteStatement, SqliteTypeInfo},
-};
+use sqlx::{Describe, Either, Execute, Executor, SqlStr};
+use sqlx_postgres::PgConnection;
+use sqlx_sqlite::{Sqlite, SqliteConnection, SqliteQueryResult, SqliteRow, SqliteStatement, SqliteTypeInfo};
 
 use crate::{errors::commit_error, work::Work, writer::Writer};
 

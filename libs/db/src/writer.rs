@@ -5,10 +5,8 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use sqlx::{
-    AssertSqlSafe, Either, Executor as _, SqlStr, SqliteConnection,
-    sqlite::{SqliteArguments, SqliteQueryResult, SqliteRow},
-};
+use sqlx::{AssertSqlSafe, Either, Executor as _, SqlStr};
+use sqlx_sqlite::{SqliteArguments, SqliteConnection, SqliteQueryResult, SqliteRow};
 
 use crate::{batch::Batch, errors::commit_error, pool::Pool, work::Work};
 

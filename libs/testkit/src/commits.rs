@@ -18,7 +18,7 @@ pub async fn mend_commits(url: &str, table: &str) {
 }
 
 async fn run(url: &str, statements: String) {
-    let connection = sqlx::PgPool::connect(url).await.expect("a connection");
+    let connection = sqlx_postgres::PgPool::connect(url).await.expect("a connection");
     let statements = sqlx::raw_sql(sqlx::AssertSqlSafe(statements));
     statements.execute(&connection).await.expect("a trigger");
     connection.close().await;

@@ -17,7 +17,8 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use parking_lot::Mutex;
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection, SqlSafeStr as _};
+use sqlx::{AssertSqlSafe, Connection as _, SqlSafeStr as _};
+use sqlx_postgres::PgConnection;
 use tokio::sync::OnceCell;
 
 use crate::{eventually, free_ports};

@@ -19,7 +19,6 @@ pub struct BuyTickets {
 
 /// The status of a purchase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
 pub enum PurchaseStatus {
     /// In progress.
@@ -31,6 +30,14 @@ pub enum PurchaseStatus {
     /// Completed, then cancelled: by the buyer, with a refund, or because the money could not be captured. Its tickets are invalid.
     Cancelled,
 }
+
+#[cfg(feature = "sqlx")]
+crate::text_column!(PurchaseStatus {
+    Pending = "pending",
+    Completed = "completed",
+    Rejected = "rejected",
+    Cancelled = "cancelled",
+});
 
 /// How long the parts of a purchase took, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]

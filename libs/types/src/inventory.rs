@@ -45,7 +45,6 @@ fn false_if_null<'de, D: serde::Deserializer<'de>>(flag: D) -> Result<bool, D::E
 
 /// Whether an event has seats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
 pub enum Availability {
     /// Seats are free.
@@ -55,6 +54,9 @@ pub enum Availability {
     /// All are sold.
     SoldOut,
 }
+
+#[cfg(feature = "sqlx")]
+crate::text_column!(Availability { Available = "available", Reserved = "reserved", SoldOut = "sold_out" });
 
 /// An event and its stock. `held` and `sold` are counted from the holds and tickets, never kept as counters,
 /// so that a lost update of `available` cannot hide.
@@ -164,7 +166,6 @@ pub struct ShortLine {
 
 /// The status of a hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text", rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldStatus {
     /// The seats are held.
@@ -178,6 +179,15 @@ pub enum HoldStatus {
     /// It was released before it was placed, and can never be placed.
     Closed,
 }
+
+#[cfg(feature = "sqlx")]
+crate::text_column!(HoldStatus {
+    Placed = "placed",
+    Confirmed = "confirmed",
+    Released = "released",
+    Expired = "expired",
+    Closed = "closed",
+});
 
 /// A hold in inventory's database, for the audit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -34,6 +34,7 @@ pub mod money;
 mod plural;
 pub mod stepping;
 pub mod strategy;
+mod text_column;
 
 pub use bounded::{Capacity, HoldTtlMs, MaxPerBuyer, Quantity};
 pub use cart::{Cart, Line};

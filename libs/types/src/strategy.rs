@@ -12,11 +12,13 @@ macro_rules! names {
     ($(#[doc = $doc:expr])* $name:ident { $($(#[$vdoc:meta])* $variant:ident = $text:literal),+ $(,)? }) => {
         $(#[doc = $doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(type_name = "text"))]
         #[serde(try_from = "String")]
         pub enum $name {
-            $($(#[$vdoc])* #[serde(rename = $text)] #[cfg_attr(feature = "sqlx", sqlx(rename = $text))] $variant),+
+            $($(#[$vdoc])* #[serde(rename = $text)] $variant),+
         }
+
+        #[cfg(feature = "sqlx")]
+        crate::text_column!($name { $($variant = $text),+ });
 
         impl $name {
             /// All of them, in the order in which they are taught.

@@ -4,7 +4,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use sqlx::{Connection as _, PgConnection};
+use sqlx::Connection as _;
+use sqlx_postgres::PgConnection;
 use tokio::time::{Instant, timeout};
 
 use super::{hosts::Hosts, settings::accepts_writes};

@@ -1,7 +1,8 @@
 //! Creates the database of a service at its first start.
 
 use anyhow::{Context as _, bail};
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection};
+use sqlx::{AssertSqlSafe, Connection as _};
+use sqlx_postgres::PgConnection;
 
 use super::{code_of, hosts::Hosts, names, spelling};
 

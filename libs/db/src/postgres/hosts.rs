@@ -11,7 +11,8 @@ use std::{
     time::Duration,
 };
 
-use sqlx::{ConnectOptions as _, Connection as _, PgConnection, postgres::PgConnectOptions};
+use sqlx::{ConnectOptions as _, Connection as _};
+use sqlx_postgres::{PgConnectOptions, PgConnection};
 use tokio::time::timeout;
 
 use super::{

@@ -22,7 +22,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use kit_text::postgres_url;
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
+use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
+use sqlx_postgres::PgConnection;
 
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
 use self::{hosts::Hosts, parameters::Parameters};

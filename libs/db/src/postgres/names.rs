@@ -4,7 +4,8 @@
 //! up to version 0.3.0, the shop created the database with the stray character, and that one may have the shop's data.
 
 use anyhow::{Context as _, bail};
-use sqlx::{Connection as _, PgConnection};
+use sqlx::Connection as _;
+use sqlx_postgres::PgConnection;
 
 use super::hosts::Hosts;
 use super::spelling::clean;

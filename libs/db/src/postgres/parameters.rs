@@ -8,7 +8,8 @@ use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use kit_text::postgres_url;
 use service_kit::input::without_password;
-use sqlx::{ConnectOptions as _, postgres::PgConnectOptions};
+use sqlx::ConnectOptions as _;
+use sqlx_postgres::PgConnectOptions;
 use tracing::subscriber::{NoSubscriber, with_default};
 
 use self::Support::{Only, Used, Warned};

@@ -7,7 +7,8 @@
 
 use anyhow::Context as _;
 use futures::future::BoxFuture;
-use sqlx::{AssertSqlSafe, PgConnection, Row as _, postgres::PgConnectOptions};
+use sqlx::{AssertSqlSafe, Row as _};
+use sqlx_postgres::{PgConnectOptions, PgConnection};
 
 use crate::{migrate, primary::ServerId};
 

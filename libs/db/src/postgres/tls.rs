@@ -3,7 +3,7 @@
 use std::{env, path::Path};
 
 use anyhow::{Context as _, bail, ensure};
-use sqlx::postgres::{PgConnectOptions, PgSslMode};
+use sqlx_postgres::{PgConnectOptions, PgSslMode};
 
 /// Each text names a file, or is the PEM itself.
 pub(super) struct Tls<'a> {

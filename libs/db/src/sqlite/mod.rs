@@ -22,11 +22,8 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use parking_lot::{Mutex, MutexGuard};
-use sqlx::{
-    ConnectOptions as _, Connection as _, SqliteConnection,
-    migrate::Migrator,
-    sqlite::{SqliteConnectOptions, SqliteJournalMode, SqliteSynchronous},
-};
+use sqlx::{ConnectOptions as _, Connection as _, migrate::Migrator};
+use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 
 pub(crate) use self::agreement::FileLocks;
 pub use self::path::sqlite_url;
@@ -68,6 +65,8 @@ impl SqliteDb {
             .create_if_missing(true)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
+            // On macOS, a plain sync leaves the data in the drive's cache, where a power failure loses it.
+            .pragma("fullfsync", "on")
             .busy_timeout(BUSY_TIMEOUT)
             .foreign_keys(true);
 

@@ -4,7 +4,8 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use service_db::{Db, Migrations, Tx, UniqueIndex, with_reader, with_tx};
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection, migrate::Migrator};
+use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
+use sqlx_postgres::PgConnection;
 use testkit::TestDb;
 use uuid::Uuid;
 
@@ -42,7 +43,7 @@ pub(crate) async fn ask(url: &str, sql: &'static str) -> String {
 
 /// Returns the address of a PostgreSQL server.
 pub(crate) fn address_of(db: &TestDb) -> SocketAddr {
-    let options: sqlx::postgres::PgConnectOptions = db.url().parse().unwrap();
+    let options: sqlx_postgres::PgConnectOptions = db.url().parse().unwrap();
     (options.get_host(), options.get_port()).to_socket_addrs().unwrap().next().unwrap()
 }
 

@@ -2,7 +2,8 @@
 
 use futures::join;
 use service_db::Db;
-use sqlx::{Connection as _, SqliteConnection};
+use sqlx::Connection as _;
+use sqlx_sqlite::SqliteConnection;
 use tokio::task::{JoinSet, yield_now};
 
 use crate::support::{MIGRATIONS, New, add, balance, connect, set_balance};

@@ -24,8 +24,7 @@ use ticketing_types::{Buyer, Currency, Money, PaymentId};
 use super::claim;
 use super::error::PaymentError;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
-#[sqlx(type_name = "text", rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Authorizing,
     Authorized,
@@ -35,6 +34,16 @@ pub(crate) enum Status {
     Voided,
     Declined,
 }
+
+ticketing_types::text_column!(Status {
+    Authorizing = "authorizing",
+    Authorized = "authorized",
+    Capturing = "capturing",
+    Captured = "captured",
+    Voiding = "voiding",
+    Voided = "voided",
+    Declined = "declined",
+});
 
 impl Status {
     /// The status for other services, which see a step when its outcome is known. So a capture in

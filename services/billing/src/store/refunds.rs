@@ -13,14 +13,15 @@ use ticketing_types::{Currency, Money, PaymentId, RefundId};
 use super::Store;
 use crate::domain::payment::{Payment, Status};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, sqlx::Type)]
-#[sqlx(type_name = "text", rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RefundStatus {
     /// Its amount is reserved. The gateway's answer is not known yet.
     Pending,
     Done,
     Refused,
 }
+
+ticketing_types::text_column!(RefundStatus { Pending = "pending", Done = "done", Refused = "refused" });
 
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Refund {

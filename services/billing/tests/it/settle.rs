@@ -242,7 +242,7 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_a
 async fn a_gateway_that_reads_an_old_ledger_does_not_void_a_payment() {
     let db = testkit::sqlite();
     let world = World::start(&db).await;
-    let ledger = sqlx::SqlitePool::connect(&db.url_for("gateway")).await.expect("the ledger");
+    let ledger = sqlx_sqlite::SqlitePool::connect(&db.url_for("gateway")).await.expect("the ledger");
     let edit = async |sql: &'static str| sqlx::raw_sql(sql).execute(&ledger).await.expect(sql);
     assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
 

@@ -241,7 +241,7 @@ async fn all_connections_for_writes_are_open_before_the_first_buyer() {
     let Some(db) = testkit::postgres().await else { return };
     let url = db.url().to_owned();
     let shop = Shop::open(db, 1).await;
-    let mut observer = <sqlx::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
+    let mut observer = <sqlx_postgres::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
     // Four for writes, and one for the reads of the workers.
     testkit::eventually(SOON, "five connections", async || {
         (sqlx::query_scalar::<_, i64>(OTHERS).fetch_one(&mut observer).await.unwrap() >= 5).then_some(())

@@ -168,7 +168,7 @@ async fn a_release_whose_read_contradicts_its_write_is_not_reported_as_done() {
     const CONTRADICT: &str = "create trigger hidden before insert on hold begin select raise(ignore); end";
     let db = testkit::sqlite();
     let shop = Shop::open(&db, 1).await;
-    let file = sqlx::SqlitePool::connect(db.url()).await.expect("the database");
+    let file = sqlx_sqlite::SqlitePool::connect(db.url()).await.expect("the database");
     sqlx::raw_sql(CONTRADICT).execute(&file).await.expect("a trigger");
     shop.release(0, "h").await.is_problem(503, "database-busy");
     shop.close().await;

@@ -32,6 +32,10 @@ fn names_in(dir: &Path) -> Vec<OsString> {
 async fn a_data_folder_can_have_any_name() {
     let names: [&[u8]; 2] = [b"file:a %41 #b", b" what?mode=ro#%41\n\xff\xfe "];
     for name in names.map(OsStr::from_bytes) {
+        if cfg!(target_os = "macos") && name.to_str().is_none() {
+            testkit::skip_on_this_system("a file system that accepts a name that is not UTF-8");
+            continue;
+        }
         let dir = tempfile::tempdir().unwrap();
         run_in(dir.path(), name, &[], async |door| drop(door.event("gala", 1).await)).await;
         assert_eq!(names_in(dir.path()), [name]);
@@ -63,7 +67,7 @@ async fn an_empty_variable_counts_as_not_set() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
     let Some(db) = testkit::postgres().await else { return };
-    let server: sqlx::postgres::PgConnectOptions = db.url().parse().unwrap();
+    let server: sqlx_postgres::PgConnectOptions = db.url().parse().unwrap();
     let (dir, port) = (tempfile::tempdir().unwrap(), server.get_port().to_string());
     let url = format!("postgres://?dbname={}", server.get_database().unwrap());
     let variables = [
@@ -76,6 +80,6 @@ async fn the_variables_of_psql_complete_a_url_and_empty_ones_do_not() {
         ("PGOPTIONS", ""),
     ];
     run_in(dir.path(), OsStr::new("shop"), &variables, async |door| drop(door.event("gala", 1).await)).await;
-    let inventory = sqlx::PgPool::connect(&db.url_for("inventory")).await.unwrap();
+    let inventory = sqlx_postgres::PgPool::connect(&db.url_for("inventory")).await.unwrap();
     sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
 }

@@ -1,6 +1,8 @@
 //! Reads, edits and restores the tables of a service. It asks the database for them, so a new column is tested at once.
 
-use sqlx::{AssertSqlSafe, Connection as _, PgConnection, Row as _, SqliteConnection};
+use sqlx::{AssertSqlSafe, Connection as _, Row as _};
+use sqlx_postgres::PgConnection;
+use sqlx_sqlite::SqliteConnection;
 
 /// A table, with all values as text.
 pub(super) struct Table {

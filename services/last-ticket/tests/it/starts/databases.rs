@@ -1,6 +1,6 @@
 //! Only one shop at a time runs on a database.
 
-use sqlx::PgPool;
+use sqlx_postgres::PgPool;
 use testkit::eventually;
 use tokio::process::Command;
 
