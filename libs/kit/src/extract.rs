@@ -144,7 +144,8 @@ pub fn parse_header<T: FromStr<Err: Display>>(headers: &HeaderMap, name: &str) -
     text.trim().parse().map(Some).map_err(|why| Problem::invalid("", format!("the header {name}: {why}")))
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+/// Whether the content type of a request is JSON.
+pub fn is_json(headers: &HeaderMap) -> bool {
     let Some(value) = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()) else {
         return false;
     };

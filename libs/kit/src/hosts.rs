@@ -3,16 +3,17 @@
 //! | attack | stopped by |
 //! |---|---|
 //! | DNS rebinding: the host name of the page resolves to this service | `Host` must be `localhost`, an IP address or an allowed name |
-//! | cross-site writes: a browser sends forms to any site | `Sec-Fetch-Site` must be `same-origin` or `none`; unless it is `same-origin`, `Origin` must be this service |
+//! | cross-site writes: a browser sends forms to any site | `Sec-Fetch-Site` must be `same-origin` or `none`; unless it is `same-origin`, `Origin` must be this service or its public URL |
 //!
 //! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other than
 //! browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use std::net::IpAddr;
 
-use crate::problem::Problem;
+use crate::problem::{self, Problem};
 
 /// The host names by which clients may call a service.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -21,9 +22,32 @@ pub struct Hosts {
     /// [default: none]
     #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES")]
     allowed_hosts: Vec<String>,
+
+    /// Whether the service has the flag `--public-url`, which the refusal of an unknown name then advises.
+    #[arg(skip)]
+    offers_public_url: bool,
+
+    /// Scheme, host and port of the service's own page, as browsers see it through a proxy.
+    #[arg(skip)]
+    public_origin: Option<String>,
 }
 
 impl Hosts {
+    /// For a service with the flag `--public-url`. Allows the host of that URL, and writes from pages at that URL.
+    #[must_use]
+    pub fn with_public_url(mut self, url: Option<&str>) -> Self {
+        let url = url.and_then(|url| reqwest::Url::parse(url).ok());
+        self.allowed_hosts.extend(url.as_ref().and_then(|url| url.domain()).map(str::to_owned));
+        let public_origin = url.map(|url| url.origin().ascii_serialization());
+        Self { offers_public_url: true, public_origin, ..self }
+    }
+
+    /// Returns the allowed names, without `localhost`.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let names = self.allowed_hosts.iter().map(|typed| host_of(typed));
+        names.filter(|name| !name.is_empty() && !name.eq_ignore_ascii_case("localhost"))
+    }
+
     /// Also allows the host of `host:port`.
     #[must_use]
     pub fn and(mut self, address: &str) -> Self {
@@ -41,17 +65,33 @@ impl Hosts {
         let host = Authority::try_from(host.as_bytes())
             .map_err(|_| Problem::invalid("", "the Host header is not host:port"))?;
         if !self.allows(host.host()) {
-            return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host").detail(format!(
-                "this service is not known as {:?}; to allow the name, start it with --allowed-hosts or ALLOWED_HOSTS",
-                host.host()
-            )));
+            let advice = self.advice(&host, headers);
+            return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host").detail(advice));
         }
-        if !method.is_safe() && is_cross_site(headers, &host) {
+        if !method.is_safe() && is_cross_site(headers, &host, self.public_origin.as_deref()) {
             return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request").detail(
                 "a page of another site may not change anything here; a proxy must pass on the Host header",
             ));
         }
         Ok(())
+    }
+
+    /// Says how to allow an unknown name.
+    fn advice(&self, host: &Authority, headers: &HeaderMap) -> String {
+        let name = host.host();
+        if !self.offers_public_url {
+            return format!(
+                "this service is not known as {name:?}; to allow the name, start it with --allowed-hosts or ALLOWED_HOSTS"
+            );
+        }
+        // If the proxy does not name the scheme, a name without a port is most likely a tunnel with HTTPS.
+        let is_http =
+            headers.get("x-forwarded-proto").map_or(host.port().is_some(), |scheme| scheme == "http");
+        let url = format!("{}://{host}", if is_http { "http" } else { "https" });
+        format!(
+            "This server does not know the name {name}. If this is your tunnel or proxy, start the server again with \
+             --public-url {url} or, under Docker Compose, with the variable PUBLIC_URL={url}"
+        )
     }
 
     fn allows(&self, host: &str) -> bool {
@@ -62,15 +102,27 @@ impl Hosts {
     }
 }
 
+/// Returns the response for a refused request. A person who has opened an unknown name in a browser gets a sentence, not JSON.
+pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response {
+    let is_page =
+        headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
+    match &why.detail {
+        Some(detail) if is_page && why.slug == "unknown-host" => (why.status, detail.clone()).into_response(),
+        _ => problem::complete(why.into_response(), path),
+    }
+}
+
 /// Returns the name in `shop.example`, `shop.example:8080` or `https://shop.example/`.
 fn host_of(typed: &str) -> &str {
     let rest = typed.split_once("://").map_or(typed, |(_, rest)| rest);
     rest.split([':', '/']).next().unwrap_or(rest).trim()
 }
 
-fn is_cross_site(headers: &HeaderMap, host: &Authority) -> bool {
+fn is_cross_site(headers: &HeaderMap, host: &Authority, public_origin: Option<&str>) -> bool {
     let from_host = |origin: &str| {
-        origin.split_once("://").is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host.as_str()))
+        // Safari before 16.4 sends no `Sec-Fetch-Site`, and no browser sends it over plain HTTP.
+        Some(origin) == public_origin
+            || origin.split_once("://").is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host.as_str()))
     };
     let foreign_origin =
         headers.get_all(header::ORIGIN).iter().any(|origin| !origin.to_str().is_ok_and(from_host));
@@ -128,7 +180,10 @@ mod tests {
     #[test]
     fn an_allowed_name_may_be_written_as_an_address() {
         for typed in [" shop.example", "shop.example:8080", "https://shop.example/"] {
-            assert!(Hosts { allowed_hosts: vec![typed.to_owned()] }.allows("shop.example"), "{typed}");
+            assert!(
+                Hosts { allowed_hosts: vec![typed.to_owned()], ..Hosts::default() }.allows("shop.example"),
+                "{typed}"
+            );
         }
     }
 

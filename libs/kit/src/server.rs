@@ -5,7 +5,7 @@
 //! closed.
 //!
 //! The number of connections is limited ([`Slots`]), and so is the time of each part: 75 s for the head of a request, 10 s
-//! for its body, 30 s for a response that the client does not read.
+//! for its body, and on Linux 30 s for a response that the client does not read.
 //!
 //! [`Hosts`] refuses requests that a foreign web page may have sent, before they reach the routes.
 //!
@@ -25,11 +25,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use axum::{
-    Router,
-    body::Body,
-    response::{IntoResponse, Response},
-};
+use axum::{Router, body::Body, response::Response};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{HeaderValue, StatusCode, header};
@@ -41,7 +37,6 @@ use hyper::{
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use socket2::SockRef;
 use tokio::{
     io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},
@@ -66,6 +61,7 @@ pub const DRAIN: Duration = Duration::from_secs(4);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// How long a client may take to read a response.
+#[cfg(target_os = "linux")]
 const UNREAD_MAX: Duration = Duration::from_secs(30);
 
 /// How long a connection without a slot may take to accept its refusal.
@@ -77,13 +73,25 @@ pub struct Remote(pub SocketAddr);
 
 /// Listens on an address, or takes the socket of its [`ReservedPort`](crate::ReservedPort). An error names the address.
 pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
+    bind_for_flag(addr, "--listen")
+}
+
+/// Does the same as [`bind`], for an address that is set with another flag than `--listen`.
+pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
     let listener = reserved::take(addr).map_or_else(|| listen(addr), TcpListener::from_std);
-    listener.map_err(|error| match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            anyhow::anyhow!("cannot listen on {addr}: another program uses this port. Stop it, or choose another port with a flag")
+    listener.map_err(|error| cannot_listen(addr, flag, error))
+}
+
+/// Explains why a program cannot listen on an address, and advises the flag that changes it.
+pub fn cannot_listen(addr: SocketAddr, flag: &str, error: io::Error) -> anyhow::Error {
+    let advice = match error.kind() {
+        io::ErrorKind::AddrInUse => "another program uses this port. Stop it, or choose another port",
+        io::ErrorKind::PermissionDenied if addr.port() < 1024 => {
+            "only an administrator may use a port below 1024. Choose a higher port"
         }
-        _ => anyhow::Error::new(error).context(format!("cannot listen on {addr}")),
-    })
+        _ => return anyhow::Error::new(error).context(format!("cannot listen on {addr} ({flag})")),
+    };
+    anyhow::anyhow!("cannot listen on {addr}: {advice} with {flag}")
 }
 
 /// What the `start` function of a service returns.
@@ -211,7 +219,7 @@ async fn serve_connection(
                 .check(request.method(), request.headers())
                 .and_then(|()| identity::check(request.headers()))
                 .err()
-                .map(|refusal| problem::complete(refusal.into_response(), request.uri().path()));
+                .map(|why| crate::hosts::refusal(why, request.headers(), request.uri().path()));
             let (router, slot, was_answered) = (router.clone(), slot.clone(), was_answered.clone());
             async move {
                 let mut response = match refused {
@@ -281,7 +289,7 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     // The kernel closes a connection if the client does not read, or has disappeared.
     #[cfg(target_os = "linux")]
-    SockRef::from(stream).set_tcp_user_timeout(Some(UNREAD_MAX))?;
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(UNREAD_MAX))?;
     Ok(())
 }
 
@@ -346,7 +354,7 @@ mod tests {
         let (_near, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
         let (far, _) = accepted.expect("a connection");
         prepare(&far).expect("options");
-        let timeout = SockRef::from(&far).tcp_user_timeout().expect("an option");
+        let timeout = socket2::SockRef::from(&far).tcp_user_timeout().expect("an option");
         assert_eq!(timeout, Some(UNREAD_MAX));
     }
 }

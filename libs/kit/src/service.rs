@@ -45,6 +45,7 @@ pub struct HttpService {
     checks: Checks,
     in_flight_max: usize,
     long_bodies: &'static [&'static str],
+    docs: &'static str,
 }
 
 impl HttpService {
@@ -58,6 +59,7 @@ impl HttpService {
             checks: Checks::default(),
             in_flight_max: 4096,
             long_bodies: &[],
+            docs: "/openapi.json",
         }
     }
 
@@ -101,9 +103,15 @@ impl HttpService {
         self
     }
 
+    /// Names the page that describes the routes. The error for an unknown path points there.
+    pub fn documented_at(mut self, path: &'static str) -> Self {
+        self.docs = path;
+        self
+    }
+
     /// Completes the service's own routes.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
-        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies } = self;
+        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs } = self;
         let layers = Layers {
             service: name,
             instance: instance.as_str().into(),
@@ -132,9 +140,8 @@ impl HttpService {
             .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
             .method_not_allowed_fallback(method_not_allowed)
             .layer(around(complete_problem));
-        layers
-            .apply_to(routes.fallback(unknown_path).method_not_allowed_fallback(method_not_allowed))
-            .merge(beside)
+        let routes = routes.fallback(move |request| unknown_path(request, docs));
+        layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(beside)
     }
 }
 
@@ -158,8 +165,8 @@ async fn scrape(metrics: &Metrics) -> impl IntoResponse + use<> {
     ([(header::CONTENT_TYPE, content_type)], metrics.scrape().await)
 }
 
-async fn unknown_path(request: Request) -> Problem {
-    Problem::not_found(format!("there is nothing at {}", request.uri().path()))
+async fn unknown_path(request: Request, docs: &str) -> Problem {
+    Problem::not_found(format!("there is nothing at {}; {docs} lists all requests", request.uri().path()))
 }
 
 async fn method_not_allowed(request: Request) -> Problem {

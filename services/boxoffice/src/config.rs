@@ -8,6 +8,8 @@ use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use service_kit::args::ms;
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret};
 
+use crate::PublicUrl;
+
 /// Settings of the front door.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Config {
@@ -69,6 +71,10 @@ pub struct Config {
     /// The code of the presenter's link, `/#code=…`. The page exchanges it once for the token.
     #[arg(skip)]
     pub link_code: Option<Secret>,
+
+    /// Where phones reach the front door. A fixed URL needs the presenter's token.
+    #[arg(skip)]
+    pub public_url: PublicUrl,
 
     /// How often the front door checks whether the instances are ready, in milliseconds
     #[arg(long = "probe-every-ms", env = "PROBE_EVERY_MS", default_value = "500", value_parser = ms(50..=60_000))]

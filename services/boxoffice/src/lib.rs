@@ -29,8 +29,10 @@
 mod config;
 mod counts;
 mod domain;
+mod example;
 mod http;
 mod page_files;
+mod public_url;
 mod records;
 mod stage;
 mod state;
@@ -38,6 +40,8 @@ mod upstream;
 mod workers;
 
 pub use config::{Config, PageArgs};
+pub use example::first_purchase;
+pub use public_url::PublicUrl;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -61,11 +65,7 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 
 async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let token = config.presenter.presenter_token.clone();
-    anyhow::ensure!(
-        token.is_some() || config.listen.ip().is_loopback(),
-        "other machines can reach the front door at {}, so it needs --presenter-token-file",
-        config.listen
-    );
+    check_access(&config)?;
     let page = PageFiles::new(config.page.page_dir.as_deref())?;
     let listener = service_kit::bind(config.listen)?;
     let addr = listener.local_addr().context("a listening socket has an address")?;
@@ -76,18 +76,45 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let stage = Stage::new(state.clone(), shop);
     let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
     let known_input = http::KnownInput::of(&document);
+    let valid_requests = http::ValidRequests::of(&document, config.public_url.fixed());
     let counts = Counts::new(state.clone());
     let router = HttpService::new("boxoffice", &config.instance)
+        .documented_at("/docs")
         .samples(move || counts.clone().samples())
         .ready_if("suite", state.clone(), |state| async move {
             let missing = state.topology.borrow().missing();
             if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
         })
         .router((routes, document));
-    let router = known_input.report_others(router);
+    let router = valid_requests.add_to_errors(known_input.report_others(router));
+    let hosts = config.hosts.with_public_url(config.public_url.fixed());
     let prober = tokio::spawn(workers::prober::run(state, config.probe_every));
-    let door = service_kit::serve(listener, router, config.hosts, shutdown).also(prober);
+    let door = service_kit::serve(listener, router, hosts, shutdown).also(prober);
     Ok(stage.start_workers(door))
+}
+
+/// Refuses the settings with which guests could act as the presenter. Only warns of those that earlier releases have accepted.
+fn check_access(config: &Config) -> anyhow::Result<()> {
+    let has_token = config.presenter.presenter_token.is_some();
+    let public_url = config.public_url.fixed();
+    anyhow::ensure!(
+        has_token || config.listen.ip().is_loopback() && public_url.is_none(),
+        "other machines can reach the front door at {}, so it needs --presenter-token-file",
+        public_url.map_or(config.listen.to_string(), str::to_owned)
+    );
+    for name in config.hosts.names() {
+        if name.contains('*') || name.starts_with('.') {
+            tracing::warn!(
+                "the allowed host {name} matches nothing, because only whole names are compared. For a tunnel, use --public-url"
+            );
+        } else if !has_token {
+            tracing::warn!(
+                "everyone who reaches the shop as {name} can act as its presenter. To require the presenter's token, \
+                 use --public-url instead of --allowed-hosts"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Returns the address at which this process reaches itself: nothing can connect to 0.0.0.0.

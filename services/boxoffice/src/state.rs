@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::domain::link::Link;
 use crate::domain::topology::Topology;
+use crate::public_url::PublicUrl;
 use crate::upstream::{Backend, Upstream};
 
 /// Audits at the same time; each reads four databases.
@@ -28,6 +29,7 @@ pub(crate) struct Inner {
     pub(crate) nodes: Upstream,
     /// The presenter's link, if the program has printed one.
     pub(crate) link: Option<Link>,
+    pub(crate) public_url: PublicUrl,
     /// As the prober saw it last.
     pub(crate) topology: watch::Sender<Topology>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
@@ -63,6 +65,7 @@ impl AppState {
             ],
             nodes: Upstream::new(&http, "lock-cluster", nodes, authorization, config.answer_within)?,
             link: link.map(|(code, token)| Link::new(code, token, Instant::now())),
+            public_url: config.public_url.clone(),
             topology: watch::Sender::default(),
             locks: watch::Sender::default(),
             audits: Semaphore::new(AUDITS_MAX),

@@ -10,13 +10,17 @@ use last_ticket::lab::{LabArgs, WorkshopArgs};
 use last_ticket::{Resources, Shop, ShopConfig};
 use service_kit::TelemetryArgs;
 use service_kit::args::only_own_variables;
+use service_kit::input::without_password;
 use service_kit::shutdown::StopArgs;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
+use crate::invitation::Invitation;
 use crate::service::Service;
-use crate::welcome::{self, Invitation};
+use crate::variables::Variables;
+use crate::welcome;
 
-/// A ticket shop that shows race conditions, and how to prevent them
+/// Start a ticket shop that shows race conditions, and how to prevent them
 ///
 /// Without a command it starts everything in one process: two instances each of inventory, billing and checkout, a
 /// cluster of three lock nodes, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
@@ -51,6 +55,10 @@ pub(crate) struct Args {
     /// The flags that have their value from the command line or from a variable.
     #[arg(skip)]
     pub(crate) named: Vec<String>,
+
+    /// The variables from which flags have their values.
+    #[arg(skip)]
+    pub(crate) variables: Variables,
 }
 
 impl Args {
@@ -65,12 +73,27 @@ impl Args {
                 .is_some_and(|source| source != ValueSource::DefaultValue)
         });
         let named = named.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
-        Ok(Self { named, ..Self::from_arg_matches(&matches)? })
+        let variables = Variables::used_by(&command, &matches);
+        Ok(Self { named, variables, ..Self::from_arg_matches(&matches)? })
+    }
+
+    /// Says which variables are in use, and where the data goes. Returns `None` if no variable is in use.
+    pub(crate) fn about_variables(&self) -> Option<String> {
+        let names = self.variables.list()?;
+        let place = match &self.command {
+            None => Some(welcome::place_of_data(&self.shop, &self.variables)),
+            Some(Command::Service(service)) => service
+                .database()
+                .map(|(url, _)| without_password(url) + &self.variables.source("DATABASE_URL")),
+            Some(_) => None,
+        };
+        let data = place.map(|place| format!(" The data goes to {place}.")).unwrap_or_default();
+        Some(format!("Settings come from these environment variables: {names}.{data}"))
     }
 }
 
 /// Returns the arguments of this process. A link to the program that has the name of a service starts that service.
-fn arguments() -> Vec<OsString> {
+pub(crate) fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = std::env::args_os().collect();
     let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {
         Some(name @ ("inventory" | "billing" | "checkout" | "boxoffice")) => name.into(),
@@ -84,11 +107,15 @@ fn arguments() -> Vec<OsString> {
 /// A lab, an exercise, or one service.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Take the workshop: labs and exercises, step by step; it continues where you stopped
+    /// Take the workshop: labs and exercises, step by step
+    ///
+    /// It continues where you stopped.
     Workshop(WorkshopArgs),
-    /// Run a lab of the workshop: a race condition, without and with protection
+    /// Run a lab: a race condition, without and with protection
     Lab(LabArgs),
-    /// Fix a race in your own program, in any language; a judge tries the orders of its calls
+    /// Fix a race in your own program, in any language
+    ///
+    /// A judge tries the orders of its calls.
     Exercise(exercises::ExerciseArgs),
     /// One service.
     #[command(flatten)]
@@ -107,15 +134,16 @@ pub(crate) enum Command {
 pub(crate) async fn run_all(
     config: ShopConfig,
     named: &[String],
+    variables: &Variables,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
     let resources = Resources::take(config, |flag| !named.iter().any(|named| named == flag));
     let Some(mut resources) = shutdown.run_until_cancelled(resources).await.transpose()? else {
         return Ok(());
     };
-    let phones =
-        resources.config.phones.then(|| Invitation::for_phones(&mut resources.config)).transpose()?;
-    let moved = welcome::moved_ports(&resources);
+    let invitation = Invitation::to_shop(&mut resources.config)?;
+    let message = welcome::of_shop(&resources, invitation.as_ref(), variables);
+    let public_url = resources.config.url_for_phones();
     // A part that fails cancels only this token, so that the error of a failed start is not taken for Ctrl-C.
     let stop = shutdown.child_token();
     let shop = tokio::select! {
@@ -123,7 +151,8 @@ pub(crate) async fn run_all(
         () = shutdown.cancelled() => return Ok(()),
         started = Shop::start_in(resources, stop.clone()) => started?,
     };
-    welcome::print(&shop.front_door(), phones, &moved);
+    announce!("{message}");
+    let _following = invitation.map(|it| AbortOnDropHandle::new(tokio::spawn(it.follow_network(public_url))));
     stop.cancelled().await;
     announce!("stopping");
     shop.stop().await

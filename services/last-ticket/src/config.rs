@@ -4,11 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use boxoffice::PublicUrl;
 use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
 use service_kit::args::{OrDefault, defaults, ms};
-use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
+use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs, input};
 use ticketing_types::Strategy;
 
 /// The name in version 0.3.0.
@@ -101,6 +102,23 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
         .ok_or_else(|| format!("expected {N} port numbers, comma-separated"))
 }
 
+/// Parses the address of a tunnel. An empty text means that there is none.
+fn public_url(text: &str) -> Result<Option<String>, String> {
+    let text = text.trim();
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let url = input::http_url(text)?;
+    let origin = reqwest::Url::parse(&url).map_err(|error| error.to_string())?.origin().ascii_serialization();
+    if url != origin || text.starts_with(['/', '.']) || url.contains(['*', ',']) {
+        return Err(
+            "expected one whole host name, such as https://talk.example. The page cannot run under a path"
+                .to_owned(),
+        );
+    }
+    Ok(Some(url))
+}
+
 /// Settings of the whole shop.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopConfig {
@@ -169,6 +187,19 @@ pub struct ShopConfig {
     #[arg(long, env = "PHONES", value_parser = FalseyValueParser::new())]
     pub phones: bool,
 
+    /// Address of a tunnel or proxy through which phones reach the shop, such as https://talk.example. The shop allows that
+    /// host, puts it into the QR code, and requires the presenter's token [default: none]
+    #[arg(
+        long,
+        env = "PUBLIC_URL",
+        hide_env_values = true,
+        value_name = "URL",
+        default_value = "",
+        hide_default_value = true,
+        value_parser = public_url
+    )]
+    pub public_url: std::option::Option<String>,
+
     /// The host names by which clients call the shop.
     #[command(flatten)]
     pub hosts: Hosts,
@@ -194,6 +225,29 @@ impl ShopConfig {
     pub fn on_free_ports(data_dir: &Path) -> anyhow::Result<Self> {
         let ports = Ports::deal(service_kit::free_ports(Ports::COUNT)?);
         Ok(Self { data_dir: data_dir.to_owned(), ports, ..defaults() })
+    }
+
+    /// Returns where phones reach this shop.
+    pub fn url_for_phones(&self) -> PublicUrl {
+        match &self.public_url {
+            Some(url) => PublicUrl::Fixed(url.clone()),
+            None if self.phones => PublicUrl::InNetwork(self.ports.front_door),
+            None => PublicUrl::Unknown,
+        }
+    }
+
+    /// If the settings have no presenter's token, uses one that is kept in the data folder, and returns its file. So the presenter's
+    /// page still has the right token after a restart.
+    ///
+    /// # Errors
+    /// The file cannot be read or created.
+    pub fn keep_presenter_token(&mut self) -> anyhow::Result<Option<PathBuf>> {
+        if self.presenter.presenter_token.is_some() {
+            return Ok(None);
+        }
+        let file = self.data_dir.join("presenter-token");
+        self.presenter.presenter_token = Some(crate::secret::read_or_create(&file)?);
+        Ok(Some(file))
     }
 
     /// A member of the lock cluster: 1, 2 or 3.
@@ -268,6 +322,7 @@ impl ShopConfig {
             hosts: self.hosts.clone(),
             presenter: self.presenter.clone(),
             page: self.page.clone(),
+            public_url: self.url_for_phones(),
             link_code: self.link_code.clone(),
             checkout_urls: urls(&self.ports.checkout),
             inventory_urls: urls(&self.ports.inventory),
@@ -279,7 +334,7 @@ impl ShopConfig {
     }
 
     /// Returns the database URL, unless it is empty.
-    pub(crate) fn server_url(&self) -> Option<&str> {
+    pub fn server_url(&self) -> Option<&str> {
         let url = self.database_url.as_deref().filter(|url| !url.trim().is_empty())?.trim_start();
         // A space after a name stays: earlier versions have made it a part of their databases' names.
         let may_have_name = url.starts_with("sqlite:") || url.replacen("://", "", 1).contains(['/', '?']);

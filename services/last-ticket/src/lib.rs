@@ -13,7 +13,7 @@
 //! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
-//! | `secret` | the secret of the lock nodes, created once per data folder |
+//! | `secret` | the secret of the lock nodes and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
 pub mod config;

@@ -1,7 +1,10 @@
 //! The program `last-ticket`: the whole shop in one process, one of its services, or a lab of the workshop.
 
 mod cli;
+mod help;
+mod invitation;
 mod service;
+mod variables;
 mod welcome;
 
 use std::process::ExitCode;
@@ -21,14 +24,22 @@ fn main() -> ExitCode {
     let output = Output::start("last-ticket");
     let args = match cli::Args::read() {
         Ok(args) => args,
-        Err(error) => return output.finish(kit_output::usage(&error, 2), 1),
+        Err(error) => {
+            return output.finish(help::HELP.usage(&error, cli::Args::command(), &cli::arguments(), 2), 1);
+        }
     };
     let failed = match args.command {
         Some(Command::Lab(_) | Command::Workshop(_)) => lab::COULD_NOT_RUN,
         Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
         _ => 1,
     };
-    let status = run_in_runtime(args).inspect_err(|error| errln!("Error: {error:?}"));
+    let variables = args.about_variables();
+    let status = run_in_runtime(args).inspect_err(|error| {
+        errln!("Error: {error:?}");
+        if let Some(variables) = variables {
+            errln!("\n{variables}\nIf a variable belongs to another project, remove it from this shell with `unset NAME`.");
+        }
+    });
     output.finish(status.unwrap_or(failed.into()), failed)
 }
 
@@ -48,7 +59,12 @@ fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
 
 async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
     match args.command {
-        Some(Command::Service(_)) => telemetry::init(&args.telemetry),
+        Some(Command::Service(_)) => {
+            telemetry::init(&args.telemetry);
+            if let Some(variables) = args.about_variables() {
+                tracing::info!("{variables}");
+            }
+        }
         // A lab causes errors on purpose, and prints their effect.
         Some(Command::Lab(_) | Command::Workshop(_)) if std::env::var_os("RUST_LOG").is_none() => {}
         _ => telemetry::init_quiet(&args.telemetry),
@@ -62,7 +78,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Completions { shell }) => {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
-        None => cli::run_all(args.shop, &args.named, args.stop.on_signal()?).await?,
+        None => cli::run_all(args.shop, &args.named, &args.variables, args.stop.on_signal()?).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,4 @@
-//! The secret by which the lock nodes recognize each other. They run in this process, but every user of the machine can
-//! connect to their ports. So the first start creates a random secret beside the data, readable by its owner only.
+//! The secrets that the shop makes for itself. The first start that needs one creates it beside the data, readable by its owner only.
 
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -8,15 +7,20 @@ use std::path::Path;
 use anyhow::Context as _;
 use lock_node::Secret;
 
-/// Reads the secret of this data folder, or creates it.
+/// Returns the secret by which the lock nodes recognize each other. They run in this process, but every user of the machine can
+/// connect to their ports.
 pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
-    let path = data_dir.join("peer-secret");
-    let context = || format!("cannot read or create the lock nodes' secret in {}", path.display());
+    read_or_create(&data_dir.join("peer-secret"))
+}
+
+/// Reads the secret in this file, or creates it.
+pub(crate) fn read_or_create(path: &Path) -> anyhow::Result<Secret> {
+    let context = || format!("cannot read or create the secret in {}", path.display());
     // A first start that was killed may have left the file empty. No data depends on the secret.
     if path.metadata().is_ok_and(|file| file.len() == 0) {
-        std::fs::remove_file(&path).with_context(context)?;
+        std::fs::remove_file(path).with_context(context)?;
     }
-    match std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
+    match std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Ok(mut file) => {
             // Two random UUIDs have 244 random bits.
             let random = format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple());
@@ -25,7 +29,7 @@ pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
         Err(error) => return Err(error).with_context(context),
     }
-    let text = std::fs::read_to_string(&path).with_context(context)?;
+    let text = std::fs::read_to_string(path).with_context(context)?;
     Secret::new(text).with_context(|| format!("{} is empty: delete it to get a new secret", path.display()))
 }
 

@@ -15,7 +15,8 @@ use service_kit::{LockArgs, ServiceArgs, input};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::welcome::{Invitation, random_secret};
+use crate::invitation::{Invitation, random_secret};
+use crate::welcome;
 
 /// One instance of one service.
 #[derive(Debug, clap::Subcommand)]
@@ -24,11 +25,11 @@ pub(crate) enum Service {
     Inventory(Box<Hosting<inventory::Config>>),
     /// Start billing: authorizes, captures, voids and refunds payments
     Billing(Box<Hosting<billing::Config>>),
-    /// Start checkout: buys tickets with the help of inventory and billing
+    /// Start checkout: buys tickets through inventory and billing
     Checkout(Box<Hosting<checkout::Config>>),
     /// Start the card gateway: simulates the company that charges cards
     Gateway(Box<Gateway>),
-    /// Start the front door: the page, the public API, the audit and the rounds
+    /// Start the front door: the page, the public API and the audit
     Boxoffice(Box<FrontDoor>),
 }
 
@@ -48,10 +49,14 @@ pub(crate) struct FrontDoor {
     #[command(flatten)]
     config: boxoffice::Config,
 
-    /// Address at which browsers reach this front door, outside its container or proxy. With it, the front door waits until
-    /// the shop can sell, then prints the presenter's link [default: none]
+    /// Address at which browsers reach this front door, outside its container or proxy. The front door allows that host, puts
+    /// it into the QR code, and requires the presenter's token. It prints the presenter's link when the shop can sell [default: none]
     #[arg(long, env = "PUBLIC_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
     public_url: Option<String>,
+
+    /// Address for the presenter's link, if the presenter has a shorter way than the audience [default: the public URL]
+    #[arg(long, env = "LOCAL_URL", hide_env_values = true, value_name = "URL", value_parser = input::http_url)]
+    local_url: Option<String>,
 }
 
 /// The flags of a service that can host a member of the lock cluster. The members then replace its default lock URLs.
@@ -118,15 +123,21 @@ impl Service {
         }
     }
 
-    async fn wait_for_database(&self) -> anyhow::Result<()> {
+    /// Returns the URL of the service's database, and how long to wait for its server. The front door has none.
+    pub(crate) fn database(&self) -> Option<(&str, Duration)> {
         let (service, wait) = match self {
             Self::Inventory(args) => (&args.config.service, &args.wait),
             Self::Billing(args) => (&args.config.service, &args.wait),
             Self::Checkout(args) => (&args.config.service, &args.wait),
             Self::Gateway(args) => (&args.config.service, &args.wait),
-            Self::Boxoffice(_) => return Ok(()),
+            Self::Boxoffice(_) => return None,
         };
-        Db::wait_for_server(&service.database_url, wait.database_wait).await
+        Some((&service.database_url, wait.database_wait))
+    }
+
+    async fn wait_for_database(&self) -> anyhow::Result<()> {
+        let Some((url, wait)) = self.database() else { return Ok(()) };
+        Db::wait_for_server(url, wait).await
     }
 
     async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
@@ -153,8 +164,8 @@ impl Service {
             }
             Self::Gateway(args) => (None, card_gateway::start(args.config, stop)),
             Self::Boxoffice(args) => {
-                let FrontDoor { mut config, public_url } = *args;
-                invitation = public_url.map(|url| Invitation::to(url, &mut config)).transpose()?;
+                let FrontDoor { mut config, public_url, local_url } = *args;
+                invitation = public_url.map(|url| (Invitation::to_front_door(url, &mut config), local_url));
                 let token = &mut config.presenter.presenter_token;
                 // Others in the network can reach this address. Without a token they could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
@@ -164,9 +175,12 @@ impl Service {
             }
         };
         let served = match (start.await, invitation) {
-            (Ok(running), Some(invitation)) => {
-                let _printing =
-                    AbortOnDropHandle::new(tokio::spawn(invitation.print_when_ready(running.addr)));
+            (Ok(running), Some((invitation, local_url))) => {
+                let _printing = AbortOnDropHandle::new(tokio::spawn(welcome::print_when_ready(
+                    running.addr,
+                    invitation,
+                    local_url,
+                )));
                 running.join().await
             }
             (Ok(running), None) => {

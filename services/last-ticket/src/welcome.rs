@@ -1,123 +1,90 @@
-//! What the program prints when the shop is ready: where to find the page, and how to become its presenter.
-//!
-//! A token from the settings outlives the process, so it is never printed. The presenter gets a link that works once instead.
+//! The start message: where to find the page and the data, and how to buy the first ticket.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use kit_output::announce;
 use last_ticket::{Resources, ShopConfig, ready};
-use service_kit::Secret;
+use service_kit::input::without_password;
+
+use crate::invitation::Invitation;
+use crate::variables::Variables;
 
 /// How often a front door that waits for its services says what is missing.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
 
-/// The addresses of a front door that other machines or containers can reach.
-pub(crate) struct Invitation {
-    url: String,
-    /// The rest of the presenter's line, after the `#` of the link.
-    presenter: String,
-}
-
-impl Invitation {
-    /// Invites to this machine's address in its network. Adds the secret of the link to `config`.
-    pub(crate) fn for_phones(config: &mut ShopConfig) -> anyhow::Result<Self> {
-        let url = format!("http://{}", SocketAddr::new(network_address()?, config.ports.front_door));
-        Ok(Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code))
-    }
-
-    /// Invites to `url`. Adds its host name and the secret of the link to `config`.
-    pub(crate) fn to(url: String, config: &mut boxoffice::Config) -> anyhow::Result<Self> {
-        if let Some(name) = reqwest::Url::parse(&url)?.domain() {
-            config.hosts = config.hosts.clone().and(name);
-        }
-        Ok(Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code))
-    }
-
-    fn new(url: String, token: &mut Option<Secret>, code: &mut Option<Secret>) -> Self {
-        let presenter = match token {
-            Some(_) => format!("code={}  (works once)", code.insert(random_secret()).expose()),
-            // This token ends with the process, and the presenter has no other way to learn it.
-            None => format!("token={}", token.insert(random_secret()).expose()),
-        };
-        Self { url, presenter }
-    }
-
-    /// Prints the invitation as soon as the front door at `addr` can sell.
-    pub(crate) async fn print_when_ready(self, addr: SocketAddr) {
-        let door = format!("http://{}", boxoffice::reachable(addr));
-        while let Err(error) = ready::wait(&door, REPORT_EVERY).await {
-            tracing::warn!("still waiting for the services: {error:#}");
-        }
-        let Self { url, presenter } = self;
-        announce!(
-            "ready {url}
-
-  API                 {url}/docs
-  for buyers          {url}/buy
-  for the presenter   {url}/#{presenter}"
-        );
-    }
-}
-
-/// Prints that the whole shop is ready, and what to try first.
-pub(crate) fn print(door: &str, phones: Option<Invitation>, moved_ports: &str) {
+/// Returns the start message of the whole shop.
+pub(crate) fn of_shop(
+    resources: &Resources,
+    invitation: Option<&Invitation>,
+    variables: &Variables,
+) -> String {
+    let door = format!("http://127.0.0.1:{}", resources.config.ports.front_door);
     // Cargo sets this variable for a program that it runs.
     let loadtest =
         if std::env::var_os("CARGO").is_some() { "cargo run --bin loadtest --" } else { "loadtest" };
-    announce!("ready {door}\n");
-    match phones {
-        Some(Invitation { url, presenter }) => announce!(
-            "  for the presenter   {url}/#{presenter}
-  for phones          {url}/buy"
-        ),
-        None => announce!(
-            "  the talk            {door}/
-  explore             {door}/explore
-  start a race        curl -s {door}/v1/rounds -H 'content-type: application/json' -d '{{\"strategy\":\"none\",\"capacity\":10,\"buyers\":100}}'
-  compare strategies  {loadtest} compare --target {door}"
-        ),
+    let mut lines = match invitation {
+        Some(invitation) => {
+            [invitation.lines(&door), vec![("for phones", format!("{}/buy", invitation.url))]].concat()
+        }
+        None => vec![
+            ("the talk", format!("{door}/")),
+            ("explore", format!("{door}/explore")),
+            ("compare strategies", format!("{loadtest} compare --quick --target {door}")),
+        ],
+    };
+    lines.extend(moved_ports(resources));
+    lines.push(("API", format!("{door}/docs")));
+    lines.push(("data", place_of_data(&resources.config, variables)));
+    lines.extend(variables.list().map(|names| ("variables in use", names)));
+    lines.push(("stop", "Ctrl-C".to_owned()));
+    format!("ready {door}\n\n{}\n\n{}\n", table(&lines), first_purchase(&door))
+}
+
+/// Prints the start message of the front door at `addr`, as soon as it can sell. Its presenter reaches it at `local_url`.
+pub(crate) async fn print_when_ready(addr: SocketAddr, invitation: Invitation, local_url: Option<String>) {
+    while let Err(error) = ready::wait(&format!("http://{}", boxoffice::reachable(addr)), REPORT_EVERY).await
+    {
+        tracing::warn!("still waiting for the services: {error:#}");
     }
-    announce!("{moved_ports}  API                 {door}/docs\n  stop                Ctrl-C\n");
+    let url = &invitation.url;
+    let door = local_url.as_ref().unwrap_or(url);
+    let mut lines = vec![("API", format!("{door}/docs")), ("for buyers", format!("{url}/buy"))];
+    lines.extend(invitation.lines(door));
+    announce!("ready {url}\n\n{}\n\n{}", first_purchase(door), table(&lines));
+}
+
+/// Says where the shop keeps its purchases, and which variable has chosen that place.
+pub(crate) fn place_of_data(config: &ShopConfig, variables: &Variables) -> String {
+    match config.server_url() {
+        Some(server) => {
+            let first = without_password(&service_db::per_service_url(server, "inventory"));
+            format!("{first} and three databases beside it{}", variables.source("DATABASE_URL"))
+        }
+        None => format!("the folder {}{}", config.data_dir.display(), variables.source("DATA_DIR")),
+    }
+}
+
+fn first_purchase(door: &str) -> String {
+    format!(
+        "Buy the last ticket, in a second terminal:\n\n  {}\n\nThen change \"ana\" to \"ben\", and send it again. Ben gets \"sold out\".",
+        boxoffice::first_purchase(door)
+    )
 }
 
 /// Returns the lines that name the ports which replace the defaults. There are none if no port has moved.
-pub(crate) fn moved_ports(resources: &Resources) -> String {
-    let mut lines = String::new();
-    for (at, flag) in resources.moved().iter().enumerate() {
-        lines += &format!("  {:<20}{flag}\n", if at == 0 { "ports (not default)" } else { "" });
+fn moved_ports(resources: &Resources) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for flag in resources.moved() {
+        lines.push((if lines.is_empty() { "ports (not default)" } else { "" }, flag.clone()));
     }
     if resources.moved().iter().any(|flag| flag.starts_with("--lock-client-ports")) {
         let urls = resources.config.ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
-        lines += &format!("  for lockctl         export LOCK_URLS={}\n", urls.join(","));
+        lines.push(("for lockctl", format!("export LOCK_URLS={}", urls.join(","))));
     }
     lines
 }
 
-pub(crate) fn random_secret() -> Secret {
-    Secret::new(uuid::Uuid::new_v4().simple().to_string()).expect("not empty")
-}
-
-/// Returns the address of this machine in its network.
-fn network_address() -> anyhow::Result<IpAddr> {
-    // Connecting a UDP socket sends nothing. It chooses the local address for packets to another network.
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).context(
-        "phones cannot reach this machine, because it has no network: join a wireless network, or leave out --phones",
-    )?;
-    Ok(socket.local_addr()?.ip())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn phones_get_an_address_in_the_network_or_the_reason_why_there_is_none() {
-        match network_address() {
-            Ok(address) => assert!(!address.is_loopback() && !address.is_unspecified(), "{address}"),
-            Err(error) => assert!(error.to_string().contains("no network"), "{error:#}"),
-        }
-    }
+fn table(lines: &[(&str, String)]) -> String {
+    lines.iter().map(|(label, text)| format!("  {label:<20}{text}")).collect::<Vec<_>>().join("\n")
 }

@@ -12,6 +12,7 @@ mod openapi;
 mod page;
 mod presenter;
 mod purchases;
+mod valid_requests;
 
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub(crate) use self::ignored::KnownInput;
+pub(crate) use self::valid_requests::ValidRequests;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};
@@ -34,10 +36,22 @@ use crate::state::AppState;
 const NEXT_CHECK_WITHIN: Duration = Duration::from_secs(5);
 
 /// The state of the routes. A handler takes only the parts that it needs.
-#[derive(Clone, FromRef)]
+#[derive(Clone)]
 struct Shared {
     app: AppState,
     stage: Stage,
+}
+
+impl FromRef<Shared> for AppState {
+    fn from_ref(shared: &Shared) -> Self {
+        shared.app.clone()
+    }
+}
+
+impl FromRef<Shared> for Stage {
+    fn from_ref(shared: &Shared) -> Self {
+        shared.stage.clone()
+    }
 }
 
 /// Returns all routes, and their description. `token` is the presenter's.
@@ -72,7 +86,8 @@ pub(crate) fn router(
         .merge(stage::routes().with_state(stage.clone()))
         .split_for_parts();
     let document = openapi::complete(document, token.is_some());
-    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page::routes(files));
+    let page = page::routes(files, app.public_url.clone());
+    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
     (router.layer(from_fn_with_state(token, presenter::admit)), document)
 }
 

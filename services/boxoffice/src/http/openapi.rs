@@ -60,6 +60,10 @@ struct Problem {
     instance: Option<String>,
     /// The invalid fields, with `invalid-request`.
     errors: Option<Vec<FieldError>>,
+    /// A valid request to the same path, as a command for bash or zsh.
+    example: Option<String>,
+    /// Says that this refusal of a purchase is stored, so that each retry with its key gets it again.
+    note: Option<String>,
 }
 
 /// Completes the document that the handlers have filled.

@@ -16,6 +16,7 @@ use service_kit::{ApiPath, ApiQuery, Problem, input};
 use ticketing_types::{Currency, Strategy};
 
 use crate::page_files::PageFiles;
+use crate::public_url::{PublicUrl, is_loopback};
 
 /// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed; it inserts
 /// them as text, and this policy protects it if that is forgotten once.
@@ -56,8 +57,9 @@ static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// The page's routes.
-pub(super) fn routes(files: PageFiles) -> Router {
-    let mut router = Router::new().route("/qr.svg", get(qr)).route("/assets/{*file}", get(file));
+pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
+    let mut router =
+        Router::new().route("/qr.svg", get(qr).with_state(public_url)).route("/assets/{*file}", get(file));
     for (path, name) in PAGES {
         router =
             router.route(path, get(move |files: State<PageFiles>| file(files, ApiPath(name.to_owned()))));
@@ -71,11 +73,17 @@ struct Stage {
     origin: Option<String>,
 }
 
-/// Returns the address of `/buy` as a QR code, under the host name by which the stage was opened.
-async fn qr(headers: HeaderMap, ApiQuery(stage): ApiQuery<Stage>) -> Result<impl IntoResponse, Problem> {
+/// Returns the address of `/buy` as a QR code. It is under the public URL, unless the page names another one that phones can use.
+async fn qr(
+    State(public_url): State<PublicUrl>,
+    headers: HeaderMap,
+    ApiQuery(stage): ApiQuery<Stage>,
+) -> Result<impl IntoResponse, Problem> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let origin = input::http_url(stage.origin.as_deref().unwrap_or(host))
         .map_err(|why| Problem::invalid("/origin", why))?;
+    let is_chosen = stage.origin.is_some() && !is_loopback(&origin);
+    let origin = public_url.current().filter(|_| !is_chosen).unwrap_or(origin);
     let code = QrCode::new(format!("{origin}/buy"))
         .map_err(|_| Problem::invalid("/origin", "the address is too long for a QR code"))?;
     let headers = [(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")];

@@ -3,6 +3,7 @@
 //! The presenter's requests carry a secret token, which [`admit`] checks before any handler runs. The
 //! page gets that token with [`sign_in`], from a link that the shop prints at its start.
 
+use std::sync::Once;
 use std::time::Instant;
 
 use axum::Json;
@@ -18,10 +19,13 @@ use crate::state::AppState;
 
 const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat /secrets/presenter` prints the \
     token. On Kubernetes, `helm status` shows how to get it. Otherwise it is that of PRESENTER_TOKEN or \
-    --presenter-token-file; without these, the shop printed one at its start";
+    --presenter-token-file; without these, the start message of the shop says where it is";
 
 /// Responds 401 to a presenter's request without the token. A front door that has no token admits every request.
 pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
+    if token.is_none() {
+        warn_of_proxy(request.headers());
+    }
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     // A request without a route continues, and gets 404.
     let is_open = path.is_none_or(|path| caller(request.method(), path, request.headers()) == Caller::Anyone);
@@ -31,6 +35,20 @@ pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request,
     bearer::unauthorized(&format!(
         "this needs the presenter's token (Authorization: Bearer …). {WHERE_THE_TOKEN_IS}"
     ))
+}
+
+/// Warns once if a request came through a proxy. Some tunnels replace the host name with `localhost`, so no error tells the
+/// presenter that the shop needs a setting.
+fn warn_of_proxy(headers: &HeaderMap) {
+    static WARNING: Once = Once::new();
+    if ["forwarded", "x-forwarded-for", "x-forwarded-host"].iter().any(|name| headers.contains_key(*name)) {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "a request came through a tunnel or proxy, and everyone who reaches that can act as the presenter. To \
+                 require the presenter's token, start the shop with --public-url"
+            );
+        });
+    }
 }
 
 /// Check whether the caller may present.

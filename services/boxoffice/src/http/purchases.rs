@@ -16,7 +16,7 @@ use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, Purchase
 use super::ignored::{Ignored, Parsed};
 use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
-use crate::upstream;
+use crate::{example, upstream};
 
 /// Longest response to a purchase.
 const SALE_LEN_MAX: usize = 1024 * 1024;
@@ -25,6 +25,8 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
 ///
 /// A request with the same buyer and key is the same purchase: change the key to buy again. A fault, and each setting
 /// that can oversell or charge twice, is for the presenter only.
+///
+/// The event `example-last-ticket` needs no preparation: the first purchase that names it creates it, with one seat.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets", security((), ("presenter" = [])),
     request_body(content = BuyTickets, example = json!({
@@ -59,12 +61,16 @@ pub(super) async fn buy(
 ) -> Result<Response, Problem> {
     let mut request = upstream::copy(request).await?;
 
-    // 1. Refuse an event that the presenter is selling step by step, and add the strategies of a room (the sale for phones).
+    // 1. Refuse an event that the presenter is selling step by step, create an example event if the cart names one, and add the
+    //    strategies of a room (the sale for phones).
     //    An invalid body is sent as it is, and checkout explains the error. Unknown fields, such as a misspelled one, are
     //    no error: `ignored` collects them, and step 2 names them to the buyer in the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
     if let Ok(Parsed(BuyTickets { items: cart, .. }, unknown_fields)) = extract::parse(&request.body) {
         stage.admit(&cart)?;
+        if extract::is_json(&request.headers) && key_of(&request.headers).is_some() {
+            example::create_events(state.inventory(), &cart).await?;
+        }
         add_room_strategies(&mut request.headers, &cart);
         ignored = unknown_fields;
     }
@@ -109,6 +115,10 @@ pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> R
     state.checkout().forward(request).await
 }
 
+fn key_of(headers: &HeaderMap) -> Option<IdempotencyKey> {
+    IdempotencyKey::parse(headers.get(IDEMPOTENCY_KEY)?.to_str().ok()?).ok()
+}
+
 /// Adds the strategies that the id of a room names, unless the buyer has chosen a strategy for the seats.
 fn add_room_strategies(headers: &mut HeaderMap, cart: &Cart) {
     if !headers.contains_key(LOCK_STRATEGY)
@@ -132,9 +142,7 @@ async fn show_sale(
         ))
     })?;
     if let Ok(purchase) = serde_json::from_slice(&body) {
-        let key = request_headers.get(IDEMPOTENCY_KEY).and_then(|key| key.to_str().ok());
-        let key = key.and_then(|key| IdempotencyKey::parse(key).ok());
-        stage.show_sale(&purchase, key.as_ref());
+        stage.show_sale(&purchase, key_of(request_headers).as_ref());
     }
     Ok(Response::from_parts(parts, body.into()))
 }

@@ -39,7 +39,13 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
             Some((StatusCode::CREATED.as_u16(), body))
         }
         PurchaseStatus::Rejected => {
-            let problem = problem_of(purchase.saga.rejection()?);
+            // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
+            let note = format!(
+                "This is the stored answer to the request of {}. A request with the same Idempotency-Key gets this \
+                 earlier answer again, even if its cause has gone. To try again, use a new key.",
+                purchase.created_at.format("%F %T UTC")
+            );
+            let problem = problem_of(purchase.saga.rejection()?).with("note", note);
             let problem = problem.instance(path(&purchase.id)).with("purchase_id", &purchase.id);
             Some((problem.status.as_u16(), problem.to_json().to_string()))
         }

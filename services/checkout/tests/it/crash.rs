@@ -39,7 +39,8 @@ for_each_engine! {
             let fault = format!("checkout.{point}=exit");
             let lost = buying(&url, "k-1", &wish).header("fault", fault).send().await;
             assert!(lost.is_err(), "{point}: {lost:?}");
-            assert!(!program.wait(SOON).await.success());
+            // Not SIGABRT, for which macOS writes a crash report.
+            assert_eq!(std::os::unix::process::ExitStatusExt::signal(&program.wait(SOON).await), Some(9));
 
             let mut program = start(&db, &world, "50");
             let url = program.ready(SOON).await;

@@ -27,6 +27,8 @@
 //! | [`requests`] | invalid and mistyped requests, keys, carts and limits, in one shared shop |
 //! | [`public_port`] | what other machines can do, route by route and all at once |
 //! | [`presenter_link`] | the link that the front door prints |
+//! | [`tunnel`] | the shop under another host name, with and without `--public-url` |
+//! | [`first_purchase`] | the curl line of the start message, and the examples in errors |
 //! | [`api_document`] | the front door's OpenAPI document and its examples |
 //! | [`secured`] | servers with TLS and tokens, and passwords in URLs |
 //! | [`lock_token`] | a lock cluster that requires a token |
@@ -47,7 +49,9 @@ mod crash;
 mod database_urls;
 mod endings;
 mod exercise;
+mod first_purchase;
 mod found_by_dns;
+mod help;
 mod labs;
 mod last_ticket;
 mod lifecycle;
@@ -76,3 +80,4 @@ mod support;
 mod switchover;
 mod three_locks;
 mod traces;
+mod tunnel;

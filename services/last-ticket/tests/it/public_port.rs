@@ -119,6 +119,14 @@ const ROUTES: &[(&str, &str, Caller)] = &[
     ("lock-node", "POST /v1/cluster/restore", Nobody),
 ];
 
+/// Returns the method and a path of each route that only the presenter may call.
+pub(crate) fn presenters_routes() -> impl Iterator<Item = (Method, String)> {
+    ROUTES.iter().filter(|(.., caller)| *caller == Presenter).map(|(_, route, _)| {
+        let (method, path) = route.split_once(' ').unwrap();
+        (method.parse().unwrap(), path.replace(['{', '}'], ""))
+    })
+}
+
 /// A second front door, with a presenter's token.
 struct PublicPort {
     door: Running,

@@ -28,6 +28,9 @@ pub(crate) struct RoomView {
     pub(crate) counted: i64,
     /// The seats that more than one purchase has taken.
     pub(crate) repeated: Vec<Seat>,
+    /// The address at which phones reach the shop, if the shop knows one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) public_url: Option<String>,
 }
 
 /// A seat. A purchase takes the seat with the number `capacity − available_read + 1`.

@@ -86,7 +86,8 @@ impl Kept {
         let is_protected =
             self.event_id.as_ref().and_then(room::strategy).is_some_and(Strategy::never_oversells);
         let (counted, repeated) = (self.tally.tickets, self.tally.repeated());
-        Ok(RoomView { event, cleared_at, read_at, is_protected, counted, repeated })
+        let public_url = state.public_url.current();
+        Ok(RoomView { event, cleared_at, read_at, is_protected, counted, repeated, public_url })
     }
 }
 

@@ -1,10 +1,12 @@
-//! A command is not stopped by variables that are meant for another one.
+//! A command is not stopped by variables that are meant for another one, and names those that it uses.
 
 use testkit::{Program, binary};
 use tokio::process::Command;
 
 use super::refusal;
 use crate::support::program::READY_WITHIN;
+use crate::support::started::Started;
+use crate::support::{free_ports, program};
 
 /// What Kubernetes sets for Services with these names.
 fn service_links() -> Vec<(String, &'static str)> {
@@ -61,4 +63,32 @@ async fn the_whole_shop_ignores_a_service_link_but_not_a_mistyped_port() {
 
     let run = shop.env("GATEWAY_PORT", "84o1").output().await.unwrap();
     assert!(String::from_utf8_lossy(&run.stderr).contains("--gateway-port"), "{run:?}");
+}
+
+#[tokio::test]
+async fn an_error_names_the_variable_of_another_project() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    for mut command in [program::command(dir.path(), &ports), command("last-ticket inventory")] {
+        let why =
+            refusal(command.env("DATABASE_URL", "mysql://blog:hunter2@127.0.0.1/blog").current_dir(&dir))
+                .await;
+        assert!(why.contains("from the variable DATABASE_URL") && !why.contains("hunter2"), "{why}");
+    }
+    for (name, value) in [("PORT", "web"), ("LOG_FORMAT", "pretty"), ("STRATEGY", "rolling")] {
+        let run = command("last-ticket").env(name, value).current_dir(&dir).output().await.unwrap();
+        assert!(String::from_utf8_lossy(&run.stderr).contains(&format!("variable {name}")), "{run:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_start_message_names_the_variables_and_where_the_data_goes() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut command = program::command(dir.path(), &ports);
+    // The flag `--port` wins over PORT, and an empty variable counts as not set.
+    command.env("DATABASE_URL", format!("sqlite://{}/blog", dir.path().display()));
+    let shop = Started::with(command.env("PORT", "3000").env("REDIS_URL", "")).await;
+    let names: Vec<_> = shop.after("variables in use").split(", ").collect();
+    assert!(names.contains(&"DATABASE_URL") && !names.contains(&"PORT") && !names.contains(&"REDIS_URL"));
+    let (file, rest) = shop.after("sqlite://").split_once(" and ").unwrap();
+    assert!(std::path::Path::new(file).exists() && rest.contains("DATABASE_URL"), "{}", shop.message);
 }

@@ -5,6 +5,7 @@
 //! | [`all_in_one`] | the shop in the process of the test |
 //! | [`shared`] | one shop for the tests that only send requests |
 //! | [`program`] | the program `last-ticket` |
+//! | [`started`] | that program's start message and warnings |
 //! | [`programs`] | every service as a separate program, to kill them one by one |
 //! | [`door`] | requests to the front door, and the records behind it |
 //! | [`crowd`] | buyers who buy at the same time |
@@ -15,6 +16,7 @@ pub(crate) mod door;
 pub(crate) mod program;
 pub(crate) mod programs;
 pub(crate) mod shared;
+pub(crate) mod started;
 
 pub(crate) use all_in_one::AllInOne;
 pub(crate) use crowd::{Crowd, Manner, order};

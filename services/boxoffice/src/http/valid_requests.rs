@@ -1,0 +1,127 @@
+//! Adds a complete valid request to each error about a request, as a curl command in the member `example`.
+//!
+//! An error names only the first mistake. Without an example, a newcomer would find the headers and fields one error at a time.
+//! The examples are those of the OpenAPI document.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, Bytes, to_bytes};
+use axum::extract::MatchedPath;
+use axum::http::uri::Authority;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::Response;
+use futures::{FutureExt as _, TryFutureExt as _};
+use serde_json::Value;
+use service_kit::extract::LIST_LEN_MAX;
+use service_kit::service::around;
+use utoipa::openapi::OpenApi;
+
+use crate::example;
+
+/// A valid request for each route that has an example.
+pub(crate) struct ValidRequests {
+    /// By path: each method, and the part of its command that follows the host.
+    routes: HashMap<String, Vec<(Method, String)>>,
+    public_url: Option<String>,
+}
+
+impl ValidRequests {
+    pub(crate) fn of(document: &OpenApi, public_url: Option<&str>) -> Self {
+        let mut paths = serde_json::to_value(&document.paths).expect("a document of plain data");
+        // The document's own purchase needs the event that its previous example creates. This one works alone.
+        let purchase = &mut paths["/v1/purchases"]["post"];
+        purchase["requestBody"]["content"]["application/json"]["example"] =
+            example::purchase(example::FIXED_EVENT);
+        for parameter in purchase["parameters"].as_array_mut().into_iter().flatten() {
+            if parameter["name"] == "Idempotency-Key" {
+                parameter["example"] = example::FIXED_EVENT.into();
+            }
+        }
+
+        let routes = paths.as_object().into_iter().flatten().map(|(path, item)| {
+            let commands = [Method::GET, Method::POST, Method::PUT, Method::DELETE].map(|method| {
+                let command = curl_arguments(&method, path, item.get(method.as_str().to_lowercase())?)?;
+                Some((method, command))
+            });
+            (path.clone(), commands.into_iter().flatten().collect())
+        });
+        Self { routes: routes.collect(), public_url: public_url.map(str::to_owned) }
+    }
+
+    /// Adds the examples to the errors of these routes.
+    pub(crate) fn add_to_errors(self, routes: Router) -> Router {
+        let valid = Arc::new(self);
+        routes.layer(around(move |request| {
+            let (valid, method) = (valid.clone(), request.method().clone());
+            let path = request.extensions().get::<MatchedPath>().cloned();
+            let host = request.headers().get(header::HOST).cloned();
+            move |response: Response| {
+                let command = || valid.command(response.status(), &method, path?.as_str(), &host?);
+                let Some(command) = command() else { return response };
+                let (mut parts, body) = response.into_parts();
+                parts.headers.remove(header::CONTENT_LENGTH);
+                let body = to_bytes(body, LIST_LEN_MAX).map_ok(|problem| with_example(problem, command));
+                Response::from_parts(parts, Body::from_stream(body.into_stream()))
+            }
+        }))
+    }
+
+    /// Returns the example for a response with this status, if the status says that the request was wrong.
+    fn command(&self, status: StatusCode, method: &Method, path: &str, host: &HeaderValue) -> Option<String> {
+        if !matches!(status.as_u16(), 400 | 405 | 415 | 422) || method == Method::HEAD {
+            return None;
+        }
+        // The document writes the wildcard `{*name}` as `{name}`.
+        let commands = self.routes.get(&path.replace("{*", "{"))?;
+        let (_, arguments) =
+            commands.iter().find(|(valid, _)| valid == method || status == StatusCode::METHOD_NOT_ALLOWED)?;
+        // The server has checked the name in this header, but not what surrounds it.
+        let host = Authority::try_from(host.as_bytes()).ok()?;
+        let port = host.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
+        let origin = format!("://{}{port}", host.host());
+        let is_https = self.public_url.as_ref().is_some_and(|url| url.strip_prefix("https") == Some(&origin));
+        Some(format!("curl '{}{origin}{arguments}", if is_https { "https" } else { "http" }))
+    }
+}
+
+/// Returns the rest of a command that begins with `curl 'http://HOST`. Returns `None` if a required value has no example.
+fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<String> {
+    let (mut path, mut flags) = (path.to_owned(), String::new());
+    if method != Method::GET {
+        flags += &format!(" -X {method}");
+    }
+    // A route for which the token is optional lists an empty requirement first.
+    if operation["security"][0].get("presenter").is_some() {
+        flags += " -H 'Authorization: Bearer '$PRESENTER_TOKEN";
+    }
+    let parameters = operation["parameters"].as_array().into_iter().flatten();
+    for parameter in parameters.filter(|parameter| parameter["required"] == true) {
+        let (name, value) = (parameter["name"].as_str()?, parameter["example"].as_str()?);
+        match parameter["in"].as_str()? {
+            "path" => path = path.replace(&format!("{{{name}}}"), value),
+            "header" => flags += &format!(" -H '{name}: {value}'"),
+            _ => return None,
+        }
+    }
+    if let Some(body) = operation.get("requestBody") {
+        // In the error's JSON, each " appears as \". Inside $'…', bash and zsh read both as ", so the command also works if it is
+        // copied straight from curl's output.
+        let body = body["content"]["application/json"].get("example")?;
+        flags += &format!(" -H 'Content-Type: application/json' -d $'{body}'");
+    }
+    Some(format!("{path}'{flags}"))
+}
+
+fn with_example(body: Bytes, command: String) -> Bytes {
+    let Ok(Value::Object(mut problem)) = serde_json::from_slice(&body) else { return body };
+    // With the status 422, the request had the right form. An example helps only a client that knows no event yet.
+    if problem.get("status") == Some(&422.into())
+        && problem.get("type") != Some(&"/problems/unknown-event".into())
+    {
+        return body;
+    }
+    problem.insert("example".to_owned(), command.into());
+    Value::Object(problem).to_string().into()
+}

@@ -1,0 +1,67 @@
+//! [`PublicUrl`]: the address at which the phones of an audience reach the front door.
+//!
+//! The page shows this address as a QR code. It often differs from the one in the presenter's own browser, which may be
+//! 127.0.0.1 while the phones come through a tunnel.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+
+use reqwest::Url;
+
+/// Where phones reach the front door.
+#[derive(Debug, Clone, Default)]
+pub enum PublicUrl {
+    /// At the address by which the presenter has opened the page.
+    #[default]
+    Unknown,
+    /// At this URL of a tunnel, a proxy or a container's host.
+    Fixed(String),
+    /// At this port of this machine, in whichever network the machine is at the moment.
+    InNetwork(u16),
+}
+
+impl PublicUrl {
+    /// Returns the URL for phones, unless there is none that another device could use.
+    pub fn current(&self) -> Option<String> {
+        match self {
+            Self::Unknown => None,
+            Self::Fixed(url) => (!is_loopback(url)).then(|| url.clone()),
+            Self::InNetwork(port) => Some(format!("http://{}", SocketAddr::new(network_address()?, *port))),
+        }
+    }
+
+    /// Returns the URL if it is a setting.
+    pub(crate) fn fixed(&self) -> Option<&str> {
+        if let Self::Fixed(url) = self { Some(url) } else { None }
+    }
+}
+
+/// Whether this URL leads each device to itself, as `http://localhost` does.
+pub(crate) fn is_loopback(url: &str) -> bool {
+    let Ok(url) = Url::parse(url) else { return false };
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+/// Returns the address of this machine in its network.
+fn network_address() -> Option<IpAddr> {
+    // Connecting a UDP socket sends nothing. It chooses the local address for packets to another network.
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phones_never_get_an_address_that_leads_to_themselves() {
+        for url in ["http://127.0.0.1:8080", "https://localhost", "http://[::1]:8080"] {
+            assert_eq!(PublicUrl::Fixed(url.to_owned()).current(), None, "{url}");
+        }
+        for url in ["http://192.168.1.23:8080", "https://shop.example"] {
+            assert_eq!(PublicUrl::Fixed(url.to_owned()).current().as_deref(), Some(url));
+        }
+        assert!(network_address().is_none_or(|address| !address.is_loopback() && !address.is_unspecified()));
+    }
+}

@@ -1,0 +1,98 @@
+//! A newcomer's first requests: the line in the start message, and the errors that lead to a valid request.
+
+use futures::future::join_all;
+use reqwest::Method;
+use serde_json::json;
+use service_kit::Secret;
+
+use crate::support::door::{cart, send};
+use crate::support::started::{Started, can_paste, paste};
+use crate::support::{AllInOne, Door, SharedShop, free_ports, program};
+
+const TOKEN: &str = "what-the-presenter-knows";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_printed_line_buys_the_last_ticket_after_each_start() {
+    if !can_paste().await {
+        return;
+    }
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let door = Door::at(&ports);
+    for earlier_starts in 0..2 {
+        let shop = Started::with(&mut program::command(dir.path(), &ports)).await;
+        let events = door.get("/v1/events").await.is(200).body;
+        assert_eq!(events["events"].as_array().unwrap().len(), earlier_starts, "a start creates no event");
+
+        let line = format!("curl {}", shop.after("curl "));
+        let (status, purchase) = paste(&line, "").await;
+        assert_eq!((status, purchase["tickets"].as_array().map(Vec::len)), (201, Some(1)), "{purchase}");
+        let (status, refusal) = paste(&line.replace("ana", "ben"), "").await;
+        assert_eq!((status, &refusal["type"]), (409, &json!("/problems/sold-out")));
+        let events = door.get("/v1/events").await.is(200).body;
+        assert_eq!(events["events"].as_array().unwrap().len(), earlier_starts + 1, "the ticket is a new one");
+        door.assert_shop_passes().await;
+        shop.kill().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_first_buyers_create_the_example_event_once() {
+    let shop = SharedShop::join().await;
+    let (door, event) = (&shop.door, "example-last-ticket");
+    door.post("/v1/purchases", &cart("keyless", "card_ok", &[event])).await.is(400);
+    door.get(&format!("/v1/events/{event}")).await.is(404);
+
+    let buy = |buyer| send(door.purchase("k", &cart(&format!("first-{buyer}"), "card_ok", &[event])));
+    let mut statuses: Vec<_> = join_all((0..5).map(buy)).await.iter().map(|reply| reply.status).collect();
+    statuses.sort_unstable();
+    assert_eq!(statuses, [201, 409, 409, 409, 409]);
+    send(door.purchase("k", &cart("inventor", "card_ok", &["example-00000000"])))
+        .await
+        .problem(422, "unknown-event");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_about_a_request_shows_one_that_works() {
+    if !can_paste().await {
+        return;
+    }
+    let shop = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;
+    let door = &shop.door;
+    let request = |method, path| door.request(method, path).bearer_auth(TOKEN);
+    for (wrong, status) in [
+        (request(Method::GET, "/v1/purchases"), 405),
+        (request(Method::POST, "/v1/purchases"), 400),
+        (request(Method::POST, "/v1/purchases").header("idempotency-key", "k").body("buyer=me"), 415),
+        (door.purchase("k", &json!({ "buyer": "me" })), 400),
+        (door.purchase("k", &cart("me", "card_ok", &["guessed"])), 422),
+        (request(Method::POST, "/v1/events").json(&json!({})), 400),
+        (request(Method::GET, "/v1/events?limit=all"), 400),
+        (request(Method::GET, "/v1/audit/gala?wait=long"), 400),
+        (request(Method::PUT, "/v1/poll"), 415),
+        (request(Method::PUT, "/v1/faults/inventory.after-hold").json(&json!({})), 400),
+    ] {
+        let problem = send(wrong).await.is(status).body;
+        // As jq prints it, and as it stands in the JSON.
+        let escaped = problem["example"].to_string();
+        for command in [problem["example"].as_str().expect("an example"), escaped.trim_matches('"')] {
+            let (status, answer) = paste(command, TOKEN).await;
+            assert!(status < 300, "{command}: {answer}");
+        }
+    }
+    let unknown = door.get("/tickets").await.problem(404, "not-found").body;
+    assert!(unknown["detail"].as_str().unwrap().contains("/docs"), "{unknown}");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_refusal_says_that_it_is_the_earlier_answer_to_its_key() {
+    let shop = SharedShop::join().await;
+    let buy = |key| send(shop.door.purchase(key, &cart("too-early", "card_ok", &["created-later"])));
+    let first = buy("k").await.problem(422, "unknown-event");
+    shop.door.event("created-later", 1).await;
+    let again = buy("k").await.problem(422, "unknown-event");
+    assert_eq!(again.body, first.body);
+    let note = again.body["note"].as_str().unwrap();
+    assert!(note.contains("earlier answer") && note.contains("new key"), "{note}");
+    buy("new").await.is(201);
+}

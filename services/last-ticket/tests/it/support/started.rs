@@ -1,0 +1,73 @@
+//! The program `last-ticket` as a person sees it: its start message, its warnings, and a shell to paste its commands into.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
+
+use super::program::READY_WITHIN;
+
+/// A shop that has printed its start message.
+pub(crate) struct Started {
+    pub(crate) message: String,
+    child: Child,
+    _stdout: Lines<BufReader<ChildStdout>>,
+}
+
+impl Started {
+    pub(crate) async fn with(command: &mut Command) -> Self {
+        command.env("RUST_LOG", "boxoffice=warn").stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.kill_on_drop(true).spawn().unwrap();
+        let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut message = String::new();
+        while !message.contains("sold out") {
+            match timeout(READY_WITHIN, stdout.next_line()).await.unwrap().unwrap() {
+                Some(line) => message += &(line + "\n"),
+                None => panic!("no start: {:?}", child.wait_with_output().await),
+            }
+        }
+        Self { message, child, _stdout: stdout }
+    }
+
+    /// Returns the rest of the line in which the start message has these words.
+    pub(crate) fn after(&self, words: &str) -> &str {
+        let found = self.message.lines().find_map(|line| line.split_once(words));
+        found.unwrap_or_else(|| panic!("no {words} in {}", self.message)).1.trim()
+    }
+
+    /// Waits for a warning with these words, and returns all warnings up to it.
+    pub(crate) async fn warnings_until(&mut self, words: &str) -> String {
+        let (mut stderr, mut all) = (BufReader::new(self.child.stderr.as_mut().unwrap()), String::new());
+        while !all.contains(words) {
+            let read = timeout(READY_WITHIN, stderr.read_line(&mut all)).await;
+            assert!(matches!(read, Ok(Ok(1..))), "no {words} in {all}");
+        }
+        all
+    }
+
+    pub(crate) async fn kill(mut self) {
+        self.child.kill().await.unwrap();
+    }
+}
+
+/// Whether [`paste`] can work. If it cannot, the test is reported as skipped.
+pub(crate) async fn can_paste() -> bool {
+    let run = Command::new("bash").args(["-c", "curl --version"]).output().await;
+    let works = run.is_ok_and(|run| run.status.success());
+    if !works {
+        testkit::skip("bash and curl; install them with your package manager");
+    }
+    works
+}
+
+/// Runs a curl command in bash. Returns the status and the body of the answer.
+pub(crate) async fn paste(command: &str, presenter_token: &str) -> (u16, Value) {
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &format!("{command} --noproxy '*' --max-time 60 --write-out '%{{http_code}}'")]);
+    let run = bash.env("PRESENTER_TOKEN", presenter_token).output().await.unwrap();
+    assert!(run.status.success(), "{command}: {run:?}");
+    let (body, status) = run.stdout.split_at(run.stdout.len() - 3);
+    (str::from_utf8(status).unwrap().parse().unwrap(), serde_json::from_slice(body).unwrap_or_default())
+}
