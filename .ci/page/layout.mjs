@@ -26,7 +26,7 @@ export async function checkAccessibility(page) {
 }
 
 /** Runs in the page. A text of a picture must stay inside the picture and inside the box behind it, and touch no other text. */
-function findFaultsOfPictures() {
+export function findFaultsOfPictures() {
   const faults = [];
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
   const isInside = (a, b) => a.left >= b.left - 1 && a.right <= b.right + 1 && a.top >= b.top - 1 && a.bottom <= b.bottom + 1;

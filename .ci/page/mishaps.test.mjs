@@ -91,6 +91,23 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     await phone.context().close();
   });
 
+  await t.test("the lesson about Raft waits until the old leader has copied the whole log", async () => {
+    await play(page, "leader", 2);
+    const cut = Number((await shop.armed())[0].split("/")[1]);
+    let lateReadings = 10;
+    await page.route("**/v1/cluster/log*", async (route) => {
+      const json = await shop.get(route.request().url());
+      const newestTerm = Math.max(...json.nodes.flatMap(({ entries }) => entries.map(({ term }) => term)));
+      const { entries } = json.nodes.find(({ id }) => id === cut);
+      const grant = entries.findIndex(({ term, action }) => term === newestTerm && action?.token);
+      if (grant >= 0 && lateReadings-- > 0) entries.splice(grant);
+      await route.fulfill({ json });
+    });
+    assert.equal((await pressKey(page)).line, en.leader.frames[3].line);
+    await page.unroute("**/v1/cluster/log*");
+    await shows(page, "#picture", /3 copies/);
+  });
+
   await t.test("leaving a beat ends its fault and its waiting requests", async () => {
     await play(page, "leader", 2);
     assert.equal((await shop.armed()).length, 1);

@@ -1,18 +1,19 @@
-// Renews the animation of the README: a few beats of the talk, as a new shop runs them.
+// Renews the recordings of the talk, each with a new shop: a few beats as the README's animation, and all of them as a PDF.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { tool, withShop } from "./browser.mjs";
+import { recordHandout } from "./handout.mjs";
 import { checkFigures, play, pressKey, settled } from "./talk.mjs";
 
 const { GIFEncoder, applyPalette, quantize } = tool("gifenc");
 const { PNG } = tool("pngjs");
 
-const BYTES_MAX = 1_500_000;
+const BYTES_MAX = { gif: 1_500_000, pdf: 2_000_000 };
 /** How long each frame of a beat is shown, in seconds. A frame with 0 is left out. */
 const SECONDS = { oversold: [1.5, 2.5, 3.5], race: [0, 1.5, 1.5, 2.5, 3.5], token: [0, 2.5, 3.5], leader: [0, 2.5, 4] };
 
-await withShop(async ({ shop, visit }) => {
+async function recordAnimation({ shop, visit }) {
   const [page, gif] = [await visit(`/#token=${shop.token}`), GIFEncoder()];
   await settled(page);
   for (const [beat, times] of Object.entries(SECONDS)) {
@@ -27,7 +28,14 @@ await withShop(async ({ shop, visit }) => {
     }
   }
   gif.finish();
-  assert(gif.bytes().length < BYTES_MAX);
-  writeFileSync(new URL("../../docs/talk.gif", import.meta.url), gif.bytes());
-  console.log(`docs/talk.gif: ${gif.bytes().length} bytes`);
-});
+  return gif.bytes();
+}
+
+for (const [name, record, language] of [["talk.gif", recordAnimation], ["talk.pdf", recordHandout, "en"], ["talk.es.pdf", recordHandout, "es"]]) {
+  await withShop(async (world) => {
+    const bytes = await record(world, language);
+    assert(bytes.length < BYTES_MAX[name.split(".").at(-1)], `${name} has ${bytes.length} bytes`);
+    writeFileSync(new URL(`../../docs/${name}`, import.meta.url), bytes);
+    console.log(`docs/${name}: ${bytes.length} bytes`);
+  });
+}

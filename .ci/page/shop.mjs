@@ -28,7 +28,7 @@ export async function eventually(look) {
  * Reserves 100 ports until this process ends, and returns the first. As with `free_ports` in libs/kit, the process that listens
  * on the first port owns the others. They are below the ports of outgoing connections.
  */
-async function reservePorts() {
+export async function reservePorts() {
   const first = 100 * randomInt(230, 320);
   return once(createServer().listen(first, "127.0.0.1").unref(), "listening").then(() => first, reservePorts);
 }
@@ -43,11 +43,12 @@ export class Shop {
   /** Uses a shop that is running, and leaves it running. */
   static at = (url, token) => Object.assign(new Shop(), { url: new URL(url).origin, token });
 
-  static async start() {
-    const shop = new Shop();
+  /** With `makesToken`, the shop gets no token. */
+  static async start({ flags = [], makesToken = false } = {}) {
+    const shop = Object.assign(new Shop(), { makesToken });
     let port = await reservePorts();
     shop.folder = mkdtempSync(join(tmpdir(), "check-page-"));
-    shop.flags = ["--data-dir", shop.folder, ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : [])];
+    shop.flags = [...flags, "--data-dir", shop.folder, ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : [])];
     for (const [flag, count] of Object.entries(PORTS)) {
       const ports = Array.from({ length: count }, () => ++port);
       shop.flags.push(`--${flag}`, ports.join());
@@ -64,7 +65,7 @@ export class Shop {
 
   /** The environment has only the token: a variable such as DATABASE_URL would lead to another shop's data. */
   spawn(...args) {
-    const env = { PRESENTER_TOKEN: this.token, RUST_LOG: "error" };
+    const env = { PRESENTER_TOKEN: this.makesToken ? undefined : this.token, RUST_LOG: "error" };
     // Linux shares the processor between sessions, and each browser has one. Without its own, a shop can miss keep-alives.
     return spawn(process.env.LAST_TICKET, args, { env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
   }
@@ -72,13 +73,13 @@ export class Shop {
   async run() {
     this.program = this.spawn(...this.flags);
     this.ended = once(this.program, "close");
-    let output = "";
+    this.output = "";
     const ready = new Promise((resolve) => {
-      for (const stream of [this.program.stdout, this.program.stderr]) stream.on("data", (data) => /ready http/.test((output += data)) && resolve(true));
+      for (const stream of [this.program.stdout, this.program.stderr]) stream.on("data", (data) => /ready http/.test((this.output += data)) && resolve(true));
     });
     if ((await Promise.race([ready, this.ended, sleep(WITHIN_MS, false, { ref: false })])) === true) return;
     this.program.kill("SIGKILL");
-    assert.fail(`the shop did not start: ${output}`);
+    assert.fail(`the shop did not start: ${this.output}`);
   }
 
   async stop() {

@@ -25,13 +25,13 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
 
   await t.test("every text of the HTML and of the code has a translation", async () => {
     const texts = [];
-    // The script of the talk has its own file for each language.
+    // The script of the talk has its own file for each language, and requirements.js has both.
     for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk\/script).*\.(html|js)$/.test(name))) {
       const text = read(`page/${name}`);
       if (name.endsWith(".html")) {
         const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");
         texts.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
-      } else if (!/spanish|^docs/.test(name)) {
+      } else if (!/spanish|^docs|^requirements/.test(name)) {
         const code = text.replace(/^\s*(\/\/|\/?\*).*/gm, "");
         const literals = found(code, /("(?:[^"\\\n]|\\.)*")/g).map((literal) => JSON.parse(literal));
         texts.push(...found(code, /\bt\(("(?:[^"\\]|\\.)*")/g).map((literal) => JSON.parse(literal)));

@@ -9,11 +9,14 @@ const UNAIDED = ["oversold", "room", "mutex", "double-click"];
 /** Waits until no move runs, and returns what the slide says. */
 export async function settled(page) {
   await page.locator("#slide[data-state]:not([data-state=moving])").waitFor();
-  return page.evaluate(() => {
-    const [line, key] = ["#line", "#key"].map((selector) => document.querySelector(selector).textContent);
-    const { beat, frame, state } = document.querySelector("#slide").dataset;
-    return { beat, frame: Number(frame), state, line, key };
-  });
+  return page.evaluate(readSlide);
+}
+
+/** Runs in the page. */
+export function readSlide() {
+  const [line, key] = ["#line", "#key"].map((selector) => document.querySelector(selector).textContent);
+  const { beat, frame, state } = document.querySelector("#slide").dataset;
+  return { beat, frame: Number(frame), state, line, key };
 }
 
 export async function pressKey(page, key = "ArrowRight") {
