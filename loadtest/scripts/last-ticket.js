@@ -1,8 +1,9 @@
 // 100 buyers want 10 seats at the same moment. This file needs no other one.
 //
 //   loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none
+import exec from 'k6/execution';
 import http from 'k6/http';
-import { check, fail } from 'k6';
+import { check, fail, sleep } from 'k6';
 import { Counter } from 'k6/metrics';
 
 const BASE_URL = __ENV.BASE_URL || 'http://127.0.0.1:8080';
@@ -36,8 +37,24 @@ export function setup() {
   return id;
 }
 
+/**
+ * Opens this buyer's connection, and waits until all buyers have had their turn. macOS keeps only 128 new connections waiting,
+ * and may reset the others. A health check can then be repeated, but a repeated purchase would change the experiment.
+ */
+function connectInTurn() {
+  const TURN_S = 0.002;
+  sleep(__VU * TURN_S);
+  for (let tries = 0; tries < 20; tries++) {
+    if (http.get(`${BASE_URL}/healthz`, { responseCallback: null }).status !== 0) break;
+    sleep(Math.random() / 5);
+  }
+  const elapsedS = (Date.now() - exec.scenario.startTime) / 1000;
+  sleep(Math.max(0, BUYERS * TURN_S + 0.5 - elapsedS));
+}
+
 /** @param {string} event */
 export default function (event) {
+  if (BUYERS > 100) connectInTurn();
   const order = { buyer: `buyer-${__VU}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
   const res = http.post(`${BASE_URL}/v1/purchases`, JSON.stringify(order), {
     headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },

@@ -1,5 +1,6 @@
 //! [`Shop`]: the client of the front door, for buyers and for the audit.
 
+mod accept_queue;
 mod kept;
 
 use std::time::{Duration, Instant};
@@ -15,7 +16,9 @@ use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventName, EventView};
 use ticketing_types::stepping::Step;
 use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId};
+use tower::util::MapFutureLayer;
 
+use self::accept_queue::AcceptQueue;
 use crate::{Answer, LockCounters, Order, Plan};
 
 /// Timeout of a request that is not a purchase.
@@ -63,18 +66,26 @@ impl Shop {
     /// The shop at this address (`http://127.0.0.1:8080`). Its HTTP client opens a connection for every buyer, and makes no
     /// retries that the records would not show.
     pub fn new(base: &str) -> Result<Self, ShopError> {
-        let http = service_kit::http_client_builder()
-            .redirect(reqwest::redirect::Policy::none())
-            .pool_max_idle_per_host(4096)
-            .tcp_nodelay(true)
-            .retry(reqwest::retry::never())
-            .build()
-            .map_err(|error| ShopError::Unreachable {
+        Self::with_queue(base.trim_end_matches('/'), AcceptQueue::len_at(base)).map_err(|error| {
+            ShopError::Unreachable {
                 what: "creating an HTTP client",
                 base: without_password(base),
                 cause: error.to_string(),
-            })?;
-        Ok(Self { http, base: base.trim_end_matches('/').to_owned(), authorization: None })
+            }
+        })
+    }
+
+    fn with_queue(base: &str, queue_len: Option<usize>) -> reqwest::Result<Self> {
+        let mut http = service_kit::http_client_builder()
+            .redirect(reqwest::redirect::Policy::none())
+            .pool_max_idle_per_host(4096)
+            .tcp_nodelay(true)
+            .retry(reqwest::retry::never());
+        if let Some(len) = queue_len {
+            let queue = AcceptQueue::new(base, len)?;
+            http = http.connector_layer(MapFutureLayer::new(move |connect| queue.clone().enter(connect)));
+        }
+        Ok(Self { http: http.build()?, base: base.to_owned(), authorization: None })
     }
 
     /// Adds the presenter's `Authorization` header to each request that writes.

@@ -65,9 +65,10 @@ pub(crate) struct ToyShop {
 
 impl ToyShop {
     pub(crate) async fn start(defect: Option<Defect>) -> Self {
+        service_kit::limits::raise_nofile();
         let toy = Toy { books: Arc::default(), defect, crowd: watch::Sender::default() };
         let app = axum::Router::new()
-            .route("/healthz", get(health))
+            .route("/healthz", get(health).head(async || ()))
             .route("/v1/events", post(create))
             .route("/v1/purchases", post(buy))
             .route("/v1/purchases/{id}", get(purchase))

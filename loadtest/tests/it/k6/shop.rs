@@ -103,3 +103,22 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
+    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let words = format!("run -e BUYERS=101 -e BASE_URL=http://{}", door.local_addr().unwrap());
+    let shop = toy.base().replace("http://", "");
+    tokio::spawn(async move {
+        for number in 0.. {
+            let mut near = door.accept().await.unwrap().0;
+            // The first connection creates the event.
+            if !(1..=10).contains(&number) {
+                let mut far = tokio::net::TcpStream::connect(&shop).await.unwrap();
+                tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+            }
+        }
+    });
+    assert_eq!(run(command(&words, out.path()).arg(format!("{SCRIPTS}/last-ticket.js"))).await.0, Some(0));
+}

@@ -1,0 +1,144 @@
+//! [`AcceptQueue`]: opens connections no faster than the shop accepts them.
+//!
+//! A new connection waits in a queue of the operating system until the server accepts it. On macOS this queue has 128
+//! places, and further connections may be reset. A buyer cannot simply retry then: the reset can arrive after the purchase
+//! was written, and a second copy of a purchase would change the experiment.
+//!
+//! A client does not see when its connection is accepted, but the queue keeps its order. So after each group of
+//! connections, we open one more and send a health check on it. Its answer proves that the whole group has left the queue.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use reqwest::{Client, Url};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The length of the queue on macOS, and our guess for each system that does not report it.
+const DEFAULT_LEN: usize = 128;
+/// Places that are left for the health checks and for other clients, such as the page.
+const SPARE: usize = 16;
+/// One group connects while the other one waits for its health check.
+const GROUPS: usize = 2;
+
+/// The connections of one client that the shop may not have accepted yet.
+pub(super) struct AcceptQueue {
+    places: Arc<Semaphore>,
+    /// The places of the connections that were opened since the last health check began.
+    group: Mutex<Vec<OwnedSemaphorePermit>>,
+    group_len: usize,
+    /// Opens a new connection for each request.
+    http: Client,
+    health_url: String,
+}
+
+impl AcceptQueue {
+    /// Returns the length of the shop's queue. It is unknown for another machine, and for a proxy that adds TLS.
+    pub(super) fn len_at(base: &str) -> Option<usize> {
+        let url = Url::parse(base).ok().filter(|url| url.scheme() == "http")?;
+        let host = url.host_str()?.trim_matches(['[', ']']);
+        let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let on_linux = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
+        is_local.then(|| on_linux.trim().parse().unwrap_or(DEFAULT_LEN))
+    }
+
+    pub(super) fn new(base: &str, len: usize) -> reqwest::Result<Arc<Self>> {
+        let group_len = (len.saturating_sub(SPARE) / GROUPS).max(1);
+        // Plain HTTP needs no CA certificates, which are slow to load.
+        let http = service_kit::http_client_builder().tls_certs_only([]).pool_max_idle_per_host(0);
+        Ok(Arc::new(Self {
+            places: Arc::new(Semaphore::new(group_len * GROUPS)),
+            group: Mutex::default(),
+            group_len,
+            http: http.redirect(reqwest::redirect::Policy::none()).timeout(super::TIMEOUT).build()?,
+            health_url: format!("{base}/healthz"),
+        }))
+    }
+
+    /// Waits for a place in the queue, and then connects.
+    pub(super) async fn enter<C, E>(
+        self: Arc<Self>,
+        connect: impl Future<Output = Result<C, E>>,
+    ) -> Result<C, E> {
+        let place = Arc::clone(&self.places).acquire_owned().await.expect("the semaphore is never closed");
+        let connection = connect.await?;
+        let mut group = self.group.lock();
+        group.push(place);
+        if group.len() == self.group_len {
+            let (places, check) = (std::mem::take(&mut *group), self.http.head(&self.health_url));
+            tokio::spawn(async move {
+                // What is wrong with the shop shows in the answers to the purchases.
+                let _ = check.send().await;
+                drop(places);
+            });
+        }
+        Ok(connection)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use futures::future::join_all;
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::Shop;
+
+    const QUEUE_LEN: usize = 24;
+    const BUYERS: usize = 60;
+
+    /// Closes the connections that do not fit into the queue. Answers the purchases only when all have arrived, so
+    /// buyers who wait for each other's answers would fail.
+    async fn serve(listener: TcpListener) {
+        let (mut purchases, mut lost) = (Vec::new(), 0);
+        while purchases.len() + lost < BUYERS {
+            let mut queue = vec![listener.accept().await];
+            queue.extend(std::iter::from_fn(|| listener.accept().now_or_never()));
+            lost += queue.len().saturating_sub(QUEUE_LEN);
+            for accepted in queue.into_iter().take(QUEUE_LEN) {
+                let (mut stream, mut line) = (accepted.unwrap().0, String::new());
+                BufReader::new(&mut stream).read_line(&mut line).await.unwrap();
+                if line.starts_with("POST") {
+                    purchases.push(stream);
+                } else {
+                    answer(stream).await;
+                }
+            }
+        }
+        join_all(purchases.into_iter().map(answer)).await;
+    }
+
+    async fn answer(mut stream: TcpStream) {
+        stream.write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").await.unwrap();
+    }
+
+    /// Server and buyers share one task, so each buyer who may connect does so before the server accepts.
+    async fn lost_buyers(known_len: Option<usize>) -> usize {
+        service_kit::limits::raise_nofile();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let shop =
+            Shop::with_queue(&format!("http://{}", listener.local_addr().unwrap()), known_len).unwrap();
+        let buyers = (0..BUYERS).map(|_| shop.http().post(shop.base()).send());
+        let round = async { tokio::join!(join_all(buyers), serve(listener)).0 };
+        let answers = tokio::time::timeout(std::time::Duration::from_secs(60), round).await.unwrap();
+        answers.iter().filter(|answer| answer.is_err()).count()
+    }
+
+    #[tokio::test]
+    async fn a_short_queue_loses_no_buyer_and_all_purchases_overlap() {
+        assert_eq!(lost_buyers(Some(QUEUE_LEN)).await, 0);
+        assert!(lost_buyers(None).await > 0, "the server of this test does not lose connections");
+    }
+
+    #[test]
+    fn only_the_queue_of_this_machine_is_known() {
+        for base in ["http://127.0.0.1:8080", "http://localhost", "http://[::1]:8080"] {
+            assert!(AcceptQueue::len_at(base).is_some(), "{base}");
+        }
+        for base in ["http://shop.example", "https://localhost"] {
+            assert_eq!(AcceptQueue::len_at(base), None, "{base}");
+        }
+    }
+}
