@@ -18,12 +18,14 @@ use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};
 
 const EXIT_HELP: &str = "\
-Exit status: 0 all promises kept · 1 a promise broken · 2 unknown (records or answers are missing,
-or nothing was tested) · 3 usage, environment, or cut short · 4 a threshold missed.
-`none` and `process` promise nothing, so what they break does not count as a broken promise.
-`loadtest run` has the exit statuses of k6.";
+Exit status (`loadtest run` has those of k6):
+  0  all promises were kept; the strategies `none` and `process` promise nothing
+  1  a promise was broken
+  2  unknown: records or answers are missing, or nothing was tested
+  3  wrong usage, a problem of the environment, or the run was cut short
+  4  a threshold was missed";
 
-/// Sends concurrent buyers to a ticket shop, and counts oversold seats and double charges.
+/// Sends concurrent buyers to a shop, and counts oversold seats and double charges.
 #[derive(Debug, Parser)]
 #[command(name = "loadtest", version, after_help = EXIT_HELP)]
 pub struct Args {
@@ -35,19 +37,23 @@ pub struct Args {
 /// The measurements.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run five experiments with goose, without and with the locks; or a k6 script with each strategy
+    /// Run five experiments with goose, without and with the locks
+    ///
+    /// With --script, it runs a k6 script with each strategy instead.
     #[command(after_help = COMPARE_HELP)]
     Compare(CompareArgs),
-    /// Find out whether your own shop oversells, or counts a repeated purchase twice
+    /// Find out whether your own shop oversells
+    ///
+    /// It also finds out whether a repeated purchase gets a second ticket.
     #[command(after_help = race::HELP)]
     Race(RaceArgs),
     /// Run a k6 script on goose, against any HTTP server
     #[command(after_help = RUN_HELP)]
     Run(RunArgs),
-    /// Run a goose load test: buyers arrive steadily and buy tickets of many events
+    /// Run a goose load test: buyers arrive steadily, for many events
     #[command(after_help = SALE_HELP)]
     Sale(Box<SaleArgs>),
-    /// Measure sales per second, "sold out" answers per second, a single purchase, a burst, and memory
+    /// Measure sales per second, response times and memory
     #[command(after_help = THROUGHPUT_HELP)]
     Throughput(ThroughputArgs),
     /// Print the script that completes commands and flags in a shell
@@ -59,12 +65,20 @@ pub enum Command {
 
 const RUN_HELP: &str = "\
 Examples:
-  loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none    against the shop at http://127.0.0.1:8080
+  loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none
   loadtest run script.js --vus 50 --duration 30s
   loadtest run script.js --stage 10s:100 --stage 5s:0 --report-file report.html
 
-Exit status, as in k6: 0 passed · 99 a threshold missed · 100, 101 setup or teardown timed out · 104 a wrong option ·
-105 interrupted · 107 an error in the script · 108 test.abort() · 110 test.fail() · 255 anything else.
+Exit status, as in k6:
+  0         passed
+  99        a threshold was missed
+  100, 101  setup or teardown timed out
+  104       a wrong option
+  105       interrupted
+  107       an error in the script
+  108, 110  test.abort(), test.fail()
+  255       anything else
+
 docs/k6.md lists what is supported.";
 
 /// The shop that is measured.
@@ -103,9 +117,12 @@ pub struct ShopArgs {
 
 const THROUGHPUT_HELP: &str = "\
 Examples:
-  loadtest throughput                                  the `last-ticket` program beside this one, on SQLite
-  loadtest throughput --against old/last-ticket        and another version of it, in alternating rounds
-  loadtest throughput --target http://127.0.0.1:8080   a running shop";
+  The `last-ticket` program beside this one, on SQLite:
+    loadtest throughput
+  That program and another version of it, in alternating rounds:
+    loadtest throughput --against old/last-ticket
+  A running shop:
+    loadtest throughput --target http://127.0.0.1:8080";
 
 /// Flags of `loadtest throughput`.
 #[derive(Debug, Clone, Parser)]
@@ -166,14 +183,20 @@ pub enum Measurement {
 
 const COMPARE_HELP: &str = "\
 Examples:
-  loadtest compare                                       five experiments, five rounds of each side
-  loadtest compare --quick                               only what the last table needs, in one round
-  loadtest compare --strategies all                      every strategy whose server or database is there
-  loadtest compare --strategies none --widen-ms 5        make the race easier to hit
-  loadtest compare --experiments lost-reply              a lock does not prevent a second charge after a lost reply
-  loadtest compare --events 100 --capacity 10            1000 buyers without a hot event
-  loadtest compare --script my.js --strategies none,raft  a k6 script, with an audit after each run
-  loadtest compare --target http://127.0.0.1:8080        against a running shop";
+  Five experiments, with five rounds of each side:
+    loadtest compare
+  Every strategy whose server or database is there:
+    loadtest compare --strategies all
+  Make the race easier to hit:
+    loadtest compare --strategies none --widen-ms 5
+  A lock does not prevent a second charge after a lost reply:
+    loadtest compare --experiments lost-reply
+  1000 buyers who are spread over many events:
+    loadtest compare --events 100 --capacity 10
+  A k6 script, with an audit after each run:
+    loadtest compare --script my.js --strategies none,raft
+  A running shop:
+    loadtest compare --quick --target http://127.0.0.1:8080";
 
 /// Flags of `loadtest compare`.
 #[derive(Debug, Clone, Parser)]
@@ -315,15 +338,17 @@ impl CompareArgs {
 
 const SALE_HELP: &str = "\
 Examples:
-  loadtest sale                                                 50 users for 30 seconds
-  loadtest sale --users 200 --increase-rate 20 --run-time 1m --report-file sale.html
-  loadtest sale --script loadtest/scripts/steady.toml           stages and thresholds
-  loadtest sale --strategy none --events 1 --capacity 500       show the race
-  loadtest sale --host http://127.0.0.1:8080                    against a running shop
+  loadtest sale --users 200 --increase-rate 20 --run-time 1m
+  loadtest sale --script loadtest/scripts/steady.toml --report-file sale.html
+  loadtest sale --strategy none --events 1 --capacity 500
 
-Thresholds of --threshold and of the script both apply. The controllers of goose are closed, unless you ask for one with
---telnet-port, --telnet-host, --websocket or --no-autostart. This build of goose has no dashboard and writes no PDF.
---no-gzip, --sticky-follow and --accept-invalid-certs have no effect.";
+The flags from \"Load test\" on belong to goose: https://book.goose.rs explains them. Thresholds of --threshold and of the \
+script both apply. The controllers are closed, unless you ask for one with --telnet-port, --telnet-host, --websocket or \
+--no-autostart.
+
+These flags of goose have no effect here: --no-gzip, --sticky-follow, --accept-invalid-certs, --no-threshold-abort, \
+--threshold-abort-delay. These need its dashboard, which is not built in: --dashboard, --dashboard-host, --dashboard-port, \
+--dashboard-auth-token, --dashboard-control, --dashboard-no-auth, --dashboard-max-clients.";
 
 /// Flags of `loadtest sale`, and the options of goose.
 #[derive(Debug, Clone, Parser)]

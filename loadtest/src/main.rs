@@ -1,5 +1,7 @@
 //! The program `loadtest`.
 
+mod help;
+
 use std::env;
 use std::io::Write as _;
 use std::process::{self, ExitCode};
@@ -18,11 +20,12 @@ const DESCRIBES_GOOSE: &str = "LOADTEST_DESCRIBES_GOOSE";
 
 fn main() -> ExitCode {
     let output = Output::start("loadtest").interrupted_if(goose::is_killswitch_triggered);
-    let is_like_k6 = env::args_os().nth(1).is_some_and(|command| command == "run");
+    let arguments: Vec<_> = env::args_os().collect();
+    let is_like_k6 = arguments.get(1).is_some_and(|command| command == "run");
     let failed = if is_like_k6 { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
-    let status = match Args::try_parse() {
+    let status = match Args::try_parse_from(&arguments) {
         Ok(args) => run(args).inspect_err(|error| errln!("loadtest: {error:#}")).unwrap_or(failed).into(),
-        Err(error) => kit_output::usage(&error, failed),
+        Err(error) => help::HELP.usage(&error, help::command(), &arguments, failed),
     };
     output.finish(status, failed)
 }

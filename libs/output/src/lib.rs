@@ -14,6 +14,7 @@
 mod cli;
 mod dropped;
 mod exit;
+mod help;
 mod sink;
 
 use std::fmt;
@@ -23,6 +24,7 @@ use std::os::fd::{AsRawFd, RawFd};
 pub use cli::{completions, usage};
 pub use dropped::{dropped_lines, report_drops_as_json};
 pub use exit::{Output, flush, watch_signals};
+pub use help::{Help, Summary};
 
 use crate::sink::{Kind, SINKS, Sink};
 

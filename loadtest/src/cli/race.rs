@@ -8,16 +8,21 @@ pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your s
 
 In the URL, the body, the headers and the cookies:
   {buyer}  becomes the number of the buyer, from 1
-  {seat}   becomes the number of a seat, from 1; several buyers want the same one
-  {key}    becomes the UUID of the purchase, which is also sent as the header Idempotency-Key
+  {seat}   becomes the number of a seat, from 1; several buyers want each one
+  {key}    becomes the UUID of the purchase, which is also its Idempotency-Key
 
 Examples:
-  loadtest race http://127.0.0.1:3000/buy --seats 10 -H 'Authorization: Bearer abc' -d '{"user": {buyer}}'
-  loadtest race localhost:3000/book localhost:3001/book --seats 10 -d 'user={buyer}' -d 'seat=A{seat}'
-  loadtest race --init    writes a script, for a shop with a login or a cart
+  loadtest race http://127.0.0.1:3000/buy --seats 10 \
+    -H 'Authorization: Bearer abc' -d '{"user": {buyer}}'
+  loadtest race localhost:3000/book localhost:3001/book --seats 10 \
+    -d 'user={buyer}' -d 'seat=A{seat}'
+  loadtest race --init
 
-Exit status: 0 no race found · 1 oversold, or a repeated purchase got a second ticket · 2 unknown ·
-3 usage, environment, or cut short. docs/race.md explains the results."#;
+Exit status (docs/race.md explains the results):
+  0  no race was found
+  1  oversold, or a repeated purchase got a second ticket
+  2  unknown
+  3  wrong usage, a problem of the environment, or the run was cut short"#;
 
 /// Flags of `loadtest race`.
 #[derive(Debug, Clone, clap::Args)]

@@ -22,9 +22,16 @@ pub(crate) struct Args {
     pub(crate) command: Command,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 done · 1 refused or not found · 2 wrong usage, or a value out of range · 69 the cluster did not \
-answer · 70 the lock was lost and the command killed (SIGTERM, SIGKILL 0.5 s later) · 75 the lock was not granted in time · 126, 127 the command \
-could not be run · otherwise the exit code of the command (128 + n if signal n ended it)";
+const EXIT_CODES: &str = "\
+Exit codes:
+  0         done
+  1         refused, or not found
+  2         wrong usage, or a value out of range
+  69        the cluster did not answer
+  70        the lock was lost; the command got SIGTERM, and SIGKILL 0.5 s later
+  75        the lock was not granted in time
+  126, 127  the command could not be run
+  other     the exit code of the command; 128 + n if signal n ended it";
 
 /// The cluster, and the token for it.
 #[derive(Debug, ClapArgs)]
@@ -51,6 +58,7 @@ pub(crate) struct ClusterArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a command while holding a lock
+    #[command(after_help = EXIT_CODES)]
     Lock(LockArgs),
     /// List the locks that are held or waited for
     List {
@@ -76,12 +84,14 @@ pub(crate) enum Command {
     },
     /// Show how each node sees the cluster
     Status,
-    /// Save what a new cluster needs if this one is lost: the last fencing token
+    /// Save the last fencing token, in case this cluster is lost
     Backup {
         /// The file to write
         file: PathBuf,
     },
-    /// Make a new cluster continue after a lost one: with higher fencing tokens than all that the lost one granted
+    /// Make a new cluster continue after a lost one
+    ///
+    /// Its fencing tokens are then higher than all that the lost one granted.
     Restore {
         /// The backup of the lost cluster
         file: PathBuf,
@@ -112,7 +122,9 @@ pub(crate) enum Command {
 pub(crate) enum MembersCommand {
     /// List the members
     List,
-    /// Add a member, which must be running (lock-node without --bootstrap, see its --help)
+    /// Add a member, which must be running
+    ///
+    /// Start it as lock-node without --bootstrap: see `lock-node --help`.
     Add {
         /// Its id
         id: u64,

@@ -30,6 +30,7 @@
 mod args;
 mod backup;
 mod family;
+mod help;
 mod keeper;
 mod lock;
 mod members;
@@ -50,9 +51,10 @@ use args::{Args, Command};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let output = Output::start("lockctl");
-    let status = match Args::try_parse() {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    let status = match Args::try_parse_from(&arguments) {
         Ok(args) => run(args).await.unwrap_or_else(|error| report(&error)),
-        Err(error) => kit_output::usage(&error, 2),
+        Err(error) => help::HELP.usage(&error, Args::command(), &arguments, 2),
     };
     output.finish(status, 1)
 }

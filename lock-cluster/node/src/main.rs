@@ -13,8 +13,9 @@
 
 use std::process::ExitCode;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use kit_output::{Output, announce, errln};
+use kit_output::{Help, Output, Summary, announce, errln};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
 use service_kit::args::only_own_variables;
@@ -53,12 +54,36 @@ for the others, and without --bootstrap; then run\n\n    \
 lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
 To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    lockctl members remove ID";
 
+const HELP: Help = Help {
+    summaries: &[Summary {
+        command: "lock-node",
+        flags: &[
+            ("--id ID", "The number of this node"),
+            ("--bootstrap", "Create the cluster if there is none"),
+            ("--member MEMBER", "ID=PEER_HOST:PORT,CLIENT_HOST:PORT, for each member"),
+            ("--data-dir DIR", "Folder of the log [default: data/lock-node-ID]"),
+        ],
+        examples: &[
+            "lock-node --id 1 --bootstrap",
+            "lock-node --id 1 --bootstrap --member 1=127.0.0.1:8601,127.0.0.1:8501 \\",
+            "    --member 2=127.0.0.1:8602,127.0.0.1:8502 \\",
+            "    --member 3=127.0.0.1:8603,127.0.0.1:8503",
+        ],
+    }],
+    headings: &[
+        ("The cluster", "--id --bootstrap --member --data-dir --bootstrap-all"),
+        ("Addresses", "--client-addr --peer-addr --allowed-hosts"),
+        ("Access", "--peer-secret-file --admin-token-file --client-token-file --enable-faults"),
+        ("Logs and threads", "--log-format --otlp-endpoint --worker-threads"),
+    ],
+};
+
 fn main() -> ExitCode {
     let output = Output::start("lock-node");
-    let command = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
+    let program = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
     let arguments: Vec<_> = std::env::args_os().collect();
-    let mut command = only_own_variables(command, &arguments);
-    let status = match command.try_get_matches_from_mut(arguments) {
+    let mut command = only_own_variables(program.clone(), &arguments);
+    let status = match command.try_get_matches_from_mut(&arguments) {
         Ok(matches) => run_command(command, &matches).map_or_else(
             |error| {
                 errln!("Error: {error:?}");
@@ -66,7 +91,7 @@ fn main() -> ExitCode {
             },
             |()| ExitCode::SUCCESS,
         ),
-        Err(error) => kit_output::usage(&error, 2),
+        Err(error) => HELP.usage(&error, program, &arguments, 2),
     };
     output.finish(status, 1)
 }
@@ -82,15 +107,27 @@ fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Re
         .worker_threads(args.worker_threads.into())
         .enable_all()
         .build()?;
-    let result = runtime.block_on(run(args));
+    let result = runtime.block_on(run(args, &common_variables(&command, matches)));
     traces::flush();
     // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many seconds.
     runtime.shutdown_background();
     result
 }
 
-async fn run(args: Args) -> anyhow::Result<()> {
+/// Returns the variables in use that the shell may have for another project, such as Django's `ALLOWED_HOSTS`.
+fn common_variables<'a>(command: &'a clap::Command, matches: &clap::ArgMatches) -> Vec<&'a str> {
+    let in_use = command.get_arguments().filter_map(|arg| {
+        let name = arg.get_env()?.to_str()?;
+        (matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable)).then_some(name)
+    });
+    in_use.filter(|name| !name.starts_with("LOCK_")).collect()
+}
+
+async fn run(args: Args, variables: &[&str]) -> anyhow::Result<()> {
     telemetry::init(&args.telemetry);
+    if !variables.is_empty() {
+        tracing::info!("using these environment variables: {}", variables.join(", "));
+    }
     let shutdown = shutdown::on_signal()?;
     let node = Node::start(args.node.into_config()?).await?;
     announce!("ready {}", node.client_url());

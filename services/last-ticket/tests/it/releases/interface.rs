@@ -47,7 +47,7 @@ pub(super) fn no_flag_or_variable_is_gone(release: Release) {
     for line in fs::read_to_string(release.file("flags.txt")).unwrap().lines() {
         let (command, flags) = line.split_once(": ").unwrap();
         let help = output_of(&format!("{command} --help"));
-        let words: BTreeSet<_> = help.split([' ', '\n', '[', ']', '=', '.']).collect();
+        let words: BTreeSet<_> = help.split([' ', '\n', '[', ']', '=', '.', ',']).collect();
         // A variable follows its flag.
         let mut is_replaced = false;
         for name in flags.split(' ') {

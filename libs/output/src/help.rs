@@ -1,0 +1,174 @@
+//! [`Help`]: `-h` fits on one screen, and `--help` lists all flags under headings.
+//!
+//! Many commands share their flags, but a newcomer needs different ones in each. So a program describes its help in one
+//! table. The table changes only what is printed, after clap has parsed the command line.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, Command};
+
+use crate::{errln, stderr, stdout, usage};
+
+/// Longer lines are hard to read, also in a wide terminal.
+const WIDTH_MAX: usize = 100;
+/// `-h` leaves out a longer default, such as a list of URLs.
+const DEFAULT_LEN_MAX: usize = 30;
+
+/// The layout of a program's help.
+#[derive(Debug)]
+pub struct Help {
+    /// What `-h` shows. A command that is not listed shows no flags there.
+    pub summaries: &'static [Summary],
+    /// The headings of `--help`, each with its flags: `("Ports", "--port --gateway-port")`. Other flags come first, under
+    /// "Options". A flag that declares its own heading keeps it, and comes last.
+    pub headings: &'static [(&'static str, &'static str)],
+}
+
+/// What `-h` shows for one command.
+#[derive(Debug)]
+pub struct Summary {
+    /// The command as it is typed: `lockctl members add`.
+    pub command: &'static str,
+    /// The flags that a newcomer needs, each with a few words: `("--data-dir DIR", "Folder of the data")`.
+    pub flags: &'static [(&'static str, &'static str)],
+    /// Complete command lines.
+    pub examples: &'static [&'static str],
+}
+
+impl Help {
+    /// Does the same as [`usage`], with this layout. `error` is what clap has returned for `program` and `arguments`.
+    pub fn usage(
+        &self,
+        error: &clap::Error,
+        program: Command,
+        arguments: &[OsString],
+        wrong: u8,
+    ) -> ExitCode {
+        let words: Vec<_> = arguments
+            .iter()
+            .skip(1)
+            .filter_map(|word| word.to_str())
+            .take_while(|word| *word != "--")
+            .collect();
+        let command = named_command(program, &words);
+        match error.kind() {
+            ErrorKind::DisplayHelp => {
+                let wants_all = words.contains(&"--help") || words.contains(&"help");
+                let mut help = if wants_all { self.long(command) } else { self.short(command) };
+                // clap decides on the colours of a terminal.
+                if !stdout().is_terminal() || help.print_help().is_err() {
+                    stdout().print(help.render_help());
+                }
+                ExitCode::SUCCESS
+            }
+            ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+                stderr().print(self.short(command).render_help());
+                wrong.into()
+            }
+            _ => {
+                let status = usage(error, wrong);
+                if let Some(variable) = refused_variable(error, &command) {
+                    errln!(
+                        "The value comes from the environment variable {variable}. To ignore it, run: unset {variable}"
+                    );
+                }
+                status
+            }
+        }
+    }
+
+    fn short(&self, command: Command) -> Command {
+        let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
+        let summary = self.summaries.iter().find(|summary| summary.command == name);
+        let (flags, examples) = summary.map(|summary| (summary.flags, summary.examples)).unwrap_or_default();
+        let mut command = command.mut_args(|arg| if arg.is_positional() { arg } else { arg.hide(true) });
+        for (place, &(flag, text)) in flags.iter().enumerate() {
+            let (flag, value) =
+                flag.split_once(' ').map_or((flag, None), |(flag, value)| (flag, Some(value)));
+            let id = find(&command, flag).map(|arg| arg.get_id().clone());
+            debug_assert!(id.is_some(), "`{name}` has no flag {flag}");
+            if let Some(id) = id {
+                command = command.mut_arg(id, |arg| in_one_line(arg, value, text).display_order(place));
+            }
+        }
+        if command.find_subcommand("help").is_some() {
+            command = command.mut_subcommand("help", |help| help.hide(true));
+        }
+        let style = *command.get_styles().get_header();
+        let examples = match examples {
+            [] => String::new(),
+            lines => format!("{style}Examples:{style:#}\n  {}\n\n", lines.join("\n  ")),
+        };
+        command.after_help(format!("{examples}All flags and their environment variables: {name} --help"))
+    }
+
+    fn long(&self, mut command: Command) -> Command {
+        let with_own_heading = command.get_arguments().filter(|arg| arg.get_help_heading().is_some());
+        let last: Vec<_> = with_own_heading.map(|arg| arg.get_id().clone()).collect();
+        // clap prints the headings in the order of their flags, and `mut_arg` moves a flag to the end.
+        for &(heading, flags) in self.headings {
+            for (place, flag) in flags.split(' ').enumerate() {
+                let id = find(&command, flag).map(|arg| arg.get_id().clone());
+                if let Some(id) = id.filter(|id| !last.contains(id)) {
+                    command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(place));
+                }
+            }
+        }
+        command = last.iter().fold(command, |command, id| command.mut_arg(id, |arg| arg));
+        if let Some(about) = command.get_long_about().cloned() {
+            command = command.about(about);
+        }
+        command
+            .mut_args(with_explained_values)
+            .mut_arg("help", |arg| arg.help("Print the most used flags (-h), or all (--help)"))
+    }
+}
+
+/// Returns the subcommand that a command line names, with the flags that it inherits.
+fn named_command(mut program: Command, words: &[&str]) -> Command {
+    program.build();
+    let names = words.iter().filter(|word| **word != "help");
+    let command = names.fold(&program, |command, name| command.find_subcommand(name).unwrap_or(command));
+    command.clone().max_term_width(WIDTH_MAX)
+}
+
+fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
+    let long = flag.strip_prefix("--")?;
+    command.get_arguments().find(|arg| arg.get_long() == Some(long))
+}
+
+fn in_one_line(arg: Arg, value: Option<&'static str>, text: &'static str) -> Arg {
+    let arg = arg.hide(false).hide_env(true).help_heading(None::<&str>).help(text);
+    let Some(value) = value else { return arg };
+    let is_useful = |len| (1..=DEFAULT_LEN_MAX).contains(&len);
+    let shows_default = is_useful(arg.get_default_values().iter().map(|default| default.len()).sum());
+    arg.value_name(value).hide_possible_values(true).hide_default_value(!shows_default)
+}
+
+/// clap explains the values of a flag only in a layout that needs five lines for each flag.
+fn with_explained_values(arg: Arg) -> Arg {
+    let values = arg.get_possible_values();
+    let lines: String = values
+        .iter()
+        .filter_map(|value| Some(format!("  {}: {}\n", value.get_name(), value.get_help()?)))
+        .collect();
+    match arg.get_help().filter(|_| !lines.is_empty()).map(|help| format!("{help}\n{lines} ")) {
+        Some(help) => arg.help(help).hide_possible_values(true),
+        None => arg,
+    }
+}
+
+/// Returns the environment variable whose value clap has refused. clap names only the flag, which the user has not typed.
+fn refused_variable<'a>(error: &clap::Error, command: &'a Command) -> Option<&'a str> {
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let refused = error.get(ContextKind::InvalidValue)?.to_string();
+    let arg = command.get_arguments().find(|arg| arg.to_string() == flag)?;
+    let variable = arg.get_env()?.to_str()?;
+    let values = std::env::var(variable).ok()?;
+    values
+        .split(|char| Some(char) == arg.get_value_delimiter())
+        .any(|value| value == refused)
+        .then_some(variable)
+}

@@ -1,0 +1,70 @@
+//! `-h` and `--help` of all commands, and the error for a wrong environment variable.
+
+use std::process::Command;
+
+const COLUMNS: usize = 80;
+/// A screen has 24 rows, and the next prompt needs one.
+const ROWS_MAX: usize = 23;
+const FLAGS_OF_HEADING_MAX: usize = 12;
+
+fn command(line: &str) -> Command {
+    let mut words = line.split(' ');
+    let mut command = Command::new(testkit::binary(words.next().unwrap()));
+    command.args(words).env_clear().env("COLUMNS", COLUMNS.to_string());
+    command
+}
+
+fn output_of(line: &str) -> String {
+    let output = command(line).output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Returns the flags that have their own entry in a help.
+fn flags(help: &str) -> impl Iterator<Item = &str> {
+    let entries = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+    entries.filter_map(|line| line.split(' ').find(|word| word.starts_with("--")))
+}
+
+#[test]
+fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
+    let mut commands = ["last-ticket", "loadtest", "lock-node", "lockctl"].map(String::from).to_vec();
+    let mut checked = Vec::new();
+    while let Some(name) = commands.pop() {
+        let [short, long] = ["-h", "--help"].map(|flag| output_of(&format!("{name} {flag}")));
+        let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(COLUMNS).max(1)).sum();
+        assert!(rows <= ROWS_MAX, "{name} -h has {rows} rows:\n{short}");
+        assert!(short.ends_with(&format!("{name} --help\n")), "{short}");
+        let needs_no_flag = name == "loadtest" || name.ends_with("completions");
+        assert!(needs_no_flag || flags(&short).count() > 0, "add `{name}` to the summaries of its help");
+        assert!(flags(&short).all(|flag| flags(&long).any(|listed| listed == flag)), "{short}\n{long}");
+
+        assert!(long.lines().count() <= 200 && !flags(&long).any(|flag| flag == "--dashboard"), "{long}");
+        for section in long.split("\n\n") {
+            assert!(flags(section).count() <= FLAGS_OF_HEADING_MAX, "{name} needs more headings:\n{section}");
+        }
+        let listed = long.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
+        let below = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        commands
+            .extend(below.filter(|word| !["", "help"].contains(word)).map(|word| format!("{name} {word}")));
+        checked.push(name);
+    }
+    assert!(checked.iter().any(|name| name == "lockctl members add"), "{checked:?}");
+    assert_eq!(output_of("lockctl help members add"), output_of("lockctl members add --help"));
+}
+
+#[test]
+fn the_error_for_a_wrong_value_names_its_variable() {
+    for (line, variable, is_the_cause) in [
+        ("last-ticket", "PORT", true),
+        ("last-ticket --port none", "PORT", false),
+        ("last-ticket inventory", "LISTEN", true),
+        ("lock-node --id 1", "LOG_FORMAT", true),
+        ("lockctl list", "LOCKCTL_LIMIT", true),
+        ("loadtest compare", "LOADTEST_BUYERS", true),
+    ] {
+        let output = command(line).env(variable, "of another project").output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(error.contains(&format!("unset {variable}")), is_the_cause, "{line}: {error}");
+    }
+}
