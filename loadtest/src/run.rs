@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use goose_k6::{Exit, RunArgs};
 use kit_output::{errln, out};
+use kit_text::input::without_password;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
@@ -21,6 +22,7 @@ pub fn run(args: RunArgs) -> anyhow::Result<u8> {
         flag::register(signal, Arc::clone(&interrupted))?;
     }
     kit_output::watch_signals()?;
+    name_inherited_url(&args);
     // A program may read the JSON that `handleSummary` writes to the standard output.
     let quiet = Quiet::begin()?;
     let outcome = goose_k6::run(args, None, &interrupted);
@@ -29,4 +31,13 @@ pub fn run(args: RunArgs) -> anyhow::Result<u8> {
     let Some(failure) = outcome.failure else { return Ok(0) };
     errln!("loadtest: {}", failure.message);
     Ok(failure.exit as u8)
+}
+
+/// Most scripts send their load to `BASE_URL`, and the shell may have this variable for another project.
+fn name_inherited_url(args: &RunArgs) {
+    let has_flag = args.env.iter().any(|pair| pair.split('=').next() == Some("BASE_URL"));
+    let url = std::env::var("BASE_URL").unwrap_or_default();
+    if args.include_system_env_vars && !has_flag && !url.is_empty() {
+        errln!("the script gets the environment variable BASE_URL: {}", without_password(&url));
+    }
 }

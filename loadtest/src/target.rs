@@ -5,9 +5,11 @@
 
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::Once;
 
 use anyhow::Context as _;
 use buyers::{RunId, Shop, Tether};
+use kit_output::errln;
 use kit_text::postgres_url::per_service_url;
 use service_kit::input::{http_url, with_scheme, without_password};
 use tempfile::TempDir;
@@ -28,16 +30,23 @@ const PORTS: [(&str, usize); 7] = [
 ];
 
 /// Variables of `last-ticket` that would make the shop differ from its description in the report.
-const NOT_INHERITED: [&str; 8] = [
+const NOT_INHERITED: [&str; 12] = [
+    "ALLOWED_HOSTS",
     "DATABASE_URL",
     "LOCK_PASS_ON_MS",
     "NO_FAULTS",
+    "PAGE_DIR",
     "PHONES",
+    "PUBLIC_URL",
     "RECOVERY_STALE_MS",
     "SESSION_TTL_MS",
     "SETTLE_AFTER_MS",
+    "STOP_DELAY_MS",
     "STRATEGY",
 ];
+
+/// Variables with which a new shop writes to other servers. The shell may have them for another project.
+const INHERITED_SERVERS: [&str; 4] = ["REDIS_URL", "ETCD_URLS", "CONSUL_URL", "OTEL_EXPORTER_OTLP_ENDPOINT"];
 
 /// A shop to measure.
 #[derive(Debug)]
@@ -85,8 +94,10 @@ impl Target {
         for (flag, count) in PORTS {
             command.args([flag, &free.by_ref().take(count).collect::<Vec<_>>().join(",")]);
         }
+        let servers = servers(args)?;
+        name_inherited_servers(&servers);
         // Variables, because other users of this machine can read a command line, and a URL may contain a password.
-        command.envs(servers(args)?).env("RUST_LOG", "error").stdout(Stdio::piped());
+        command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
         let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
         let mut process =
             tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
@@ -158,6 +169,21 @@ fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
         variables.push(("ETCD_URLS", urls.join(",")));
     }
     Ok(variables)
+}
+
+/// Says which servers come from the shell and not from a flag, once for all shops of this run.
+fn name_inherited_servers(of_flags: &[(&str, String)]) {
+    static SAID: Once = Once::new();
+    SAID.call_once(|| {
+        for name in INHERITED_SERVERS.into_iter().filter(|name| of_flags.iter().all(|set| set.0 != *name)) {
+            if let Some(url) = given(&std::env::var(name).ok()) {
+                errln!(
+                    "the new shop uses the server of the environment variable {name}: {}",
+                    without_password(url)
+                );
+            }
+        }
+    });
 }
 
 /// An empty variable counts as one that is not set.

@@ -108,3 +108,21 @@ async fn an_error_of_goose_names_the_flags() {
         (Some(3), true, false)
     );
 }
+
+#[tokio::test]
+async fn a_variable_of_another_project_is_named_or_ignored() {
+    let (out, port) = (tempfile::tempdir().unwrap(), testkit::free_ports(1)[0]);
+    std::fs::write(out.path().join("s.js"), "export default () => {};").unwrap();
+    testkit::binary("last-ticket");
+    for (words, variable, scheme, is_named) in [
+        ("run s.js", "BASE_URL", "http", true),
+        ("run s.js -e BASE_URL=x", "BASE_URL", "http", false),
+        ("sale --users 1 --iterations 1 --events 1", "REDIS_URL", "redis", true),
+    ] {
+        let mut command = command(words, out.path());
+        command.env(variable, format!("{scheme}://me:hunter2@127.0.0.1:{port}")).env("PUBLIC_URL", "/app");
+        let (status, text) = run(&mut command).await;
+        assert!(matches!(status, Some(0 | 2)) && !text.contains("hunter2"), "{words}");
+        assert_eq!(text.contains(&format!("environment variable {variable}")), is_named, "{words}");
+    }
+}
