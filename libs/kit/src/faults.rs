@@ -11,7 +11,7 @@
 //! | `error=503` | returns a [`Problem`]; at a point `….after-…` it has `"outcome": "unknown"` |
 //! | `drop-reply` | continues, but the response is lost |
 //! | `duplicate` | continues; a point that sends a request sends it twice |
-//! | `exit` | aborts the process, as `kill -9` does |
+//! | `exit` | ends the process, as `kill -9` does |
 //!
 //! Whether a fault fires depends on the seed of its rule and on the number of the hit, not on the clock. So the same seed
 //! fires at the same hits again.
@@ -312,11 +312,18 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
             Effect::Duplicate => {}
             Effect::Exit => {
                 kit_output::flush(Duration::from_millis(50));
-                std::process::abort()
+                kill_this_process()
             }
         }
         Ok(Some(effect))
     }
+}
+
+/// Ends the process at once, as `kill -9` does. After an abort, the system would write a crash report or a core file.
+pub fn kill_this_process() -> ! {
+    let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
+    // The first process of a container does not receive its own SIGKILL.
+    std::process::exit(128 + 9)
 }
 
 fn injected(point: &str, status: u16) -> Problem {

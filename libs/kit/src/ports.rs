@@ -1,9 +1,10 @@
 //! Finds free ports for servers that a program starts.
 
 use std::collections::VecDeque;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use socket2::{Domain, Socket, Type};
@@ -14,6 +15,8 @@ const BLOCKS: u16 = 220;
 const BLOCK_LEN: u16 = 100;
 /// Blocks that one process keeps. Beyond that, it releases its oldest.
 const RESERVED_MAX: usize = 20;
+/// This machine accepts or refuses a connection at once, unless a firewall drops it.
+const TRIAL_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The ports of this process. Many tests and load tests run at the same time, and a port that is free now may be chosen by
 /// another one before its server starts. So each process listens on the first port of a block, and uses the others.
@@ -62,9 +65,23 @@ impl Blocks {
 /// Binds without listening. A process that another thread is starting has a copy of the socket for a moment, and a copy that
 /// listens would keep the server from its port.
 fn is_free(port: u16) -> bool {
-    Socket::new(Domain::IPV4, Type::STREAM, None).is_ok_and(|socket| {
-        socket.set_reuse_address(true).is_ok() && socket.bind(&address(port).into()).is_ok()
-    })
+    !would_share(address(port))
+        && Socket::new(Domain::IPV4, Type::STREAM, None).is_ok_and(|socket| {
+            socket.set_reuse_address(true).is_ok() && socket.bind(&address(port).into()).is_ok()
+        })
+}
+
+/// Whether a bind could succeed although another program listens on this port. With `SO_REUSEADDR`, macOS lets one program
+/// listen on 127.0.0.1:8080 and another one on 0.0.0.0:8080. Clients then reach the wrong one. Linux refuses the second bind.
+pub(crate) fn would_share(addr: SocketAddr) -> bool {
+    cfg!(not(target_os = "linux")) && has_listener(addr)
+}
+
+fn has_listener(mut addr: SocketAddr) -> bool {
+    if addr.ip().is_unspecified() {
+        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    addr.port() != 0 && TcpStream::connect_timeout(&addr, TRIAL_TIMEOUT).is_ok()
 }
 
 fn address(port: u16) -> SocketAddr {
@@ -83,5 +100,14 @@ mod tests {
         assert_eq!(ports.len(), 300);
         assert!(ports.iter().all(|port| !is_free(port / BLOCK_LEN * BLOCK_LEN)));
         free_ports(100).unwrap_err();
+    }
+
+    #[test]
+    fn a_trial_connection_finds_a_listener_on_an_overlapping_address() {
+        let port = free_ports(1).unwrap()[0];
+        let addresses = [address(port), (Ipv4Addr::UNSPECIFIED, port).into()];
+        assert_eq!(addresses.map(has_listener), [false; 2]);
+        let _other_program = TcpListener::bind(address(port)).unwrap();
+        assert_eq!(addresses.map(has_listener), [true; 2]);
     }
 }

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections that wait to be accepted. The system may allow fewer; further clients try again.
+/// Connections that wait to be accepted. The system may allow fewer, and delays or resets the others. macOS allows 128.
 const BACKLOG: u32 = 16_384;
 
 /// The socket is `None` when its server has taken it.
@@ -47,6 +47,9 @@ impl Drop for ReservedPort {
 
 /// Opens a listening socket, for a reservation or for a server that has none.
 pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    if crate::ports::would_share(addr) {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
     let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_reuseaddr(true)?; // connections of the previous run may still exist
     socket.bind(addr)?;

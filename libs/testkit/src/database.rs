@@ -75,6 +75,7 @@ impl TestDb {
 
 /// Creates a SQLite database.
 pub fn sqlite() -> TestDb {
+    crate::allow_many_files();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     TestDb { url: sqlite_url(&dir, "test"), keep: Keep::Sqlite { _dir: dir } }
 }
@@ -101,6 +102,7 @@ pub async fn own_postgres() -> Option<TestDb> {
 }
 
 async fn postgres_on(own: bool) -> Option<TestDb> {
+    crate::allow_many_files();
     match Database::fresh(own).await {
         Ok(database) => Some(TestDb { url: database.url().to_owned(), keep: Keep::Postgres { database } }),
         Err(why) if !own && std::env::var_os("TEST_DATABASE_URL").is_some() => {

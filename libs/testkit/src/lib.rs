@@ -50,3 +50,10 @@ pub use program::{Program, binary, free_ports};
 pub use sample::sample;
 pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;
+
+/// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and the tests that run
+/// at the same time share them.
+fn allow_many_files() {
+    static RAISED: std::sync::Once = std::sync::Once::new();
+    RAISED.call_once(service_kit::limits::raise_nofile);
+}

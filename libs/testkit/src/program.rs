@@ -30,6 +30,7 @@ pub struct Program {
 /// # Panics
 /// If there are too few.
 pub fn free_ports(count: usize) -> Vec<u16> {
+    crate::allow_many_files();
     service_kit::free_ports(count).expect("enough free ports")
 }
 

@@ -1,19 +1,23 @@
 //! A clock that continues while the machine sleeps.
 //!
-//! On Linux, Rust's `Instant` and all timers stop during a suspend, but the time of the cluster continues. A laptop that
+//! On Linux and macOS, Rust's `Instant` and all timers stop during a suspend, but the time of the cluster continues. A laptop that
 //! wakes up after an hour has lost its sessions, and must know that before it writes anything.
 
 use std::time::Duration;
 
 /// The time since the machine was started, including the time asleep.
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos"))]
 pub(crate) fn now() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    Duration::try_from(time).unwrap_or_default()
+    #[cfg(target_os = "linux")]
+    let clock = rustix::time::ClockId::Boottime;
+    // Unlike the clock of this name on Linux, it continues during sleep: see `man clock_gettime`.
+    #[cfg(target_os = "macos")]
+    let clock = rustix::time::ClockId::Monotonic;
+    Duration::try_from(rustix::time::clock_gettime(clock)).unwrap_or_default()
 }
 
-/// The time since the first call. Other systems have no such clock, so only the time awake counts.
-#[cfg(not(target_os = "linux"))]
+/// The time since the first call. On other systems, the time asleep may not count.
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
 pub(crate) fn now() -> Duration {
     static START: std::sync::LazyLock<std::time::Instant> = std::sync::LazyLock::new(std::time::Instant::now);
     START.elapsed()

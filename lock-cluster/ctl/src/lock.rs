@@ -141,8 +141,8 @@ fn ended_by(signal: Signal) -> ExitCode {
 }
 
 fn label(owner: Pid) -> String {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let user = std::env::var("USER").unwrap_or_else(|_| "lockctl".to_owned());
-    let label = format!("{user}@{} pid {}", host.trim(), owner.as_raw_nonzero());
+    let label = format!("{user}@{host} pid {}", owner.as_raw_nonzero());
     label.chars().take(64).collect()
 }

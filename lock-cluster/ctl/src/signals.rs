@@ -7,7 +7,7 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::task::Poll;
 
 use rustix::process::{Signal, WaitStatus};
@@ -34,9 +34,11 @@ impl Signals {
 
 /// Returns the signals to listen to.
 pub(crate) fn passed_on() -> impl Iterator<Item = Signal> {
-    let ignored = ignored(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
+    let ignored = ignored_on_linux();
     let all = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
-    all.into_iter().filter(move |signal| !is_in(ignored, *signal))
+    all.into_iter().filter(move |signal| {
+        !ignored.map_or_else(|| is_ignored_by_child(*signal), |set| is_in(set, *signal))
+    })
 }
 
 /// Whether a key of the terminal has sent the signal. The terminal sends it to the whole process group, so the command has
@@ -52,10 +54,18 @@ pub(crate) fn exit_code(status: WaitStatus) -> ExitCode {
     ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
-/// The set of signals that a process ignores, from `/proc/PID/status`; empty on other systems.
-fn ignored(status: &str) -> u64 {
-    let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).unwrap_or(0)
+/// Returns the set of signals that this process ignores.
+fn ignored_on_linux() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    u64::from_str_radix(set.trim(), 16).ok()
+}
+
+/// Finds out without `/proc` whether this process ignores a signal. A shell inherits that setting, and POSIX forbids it to
+/// trap such a signal.
+fn is_ignored_by_child(signal: Signal) -> bool {
+    let script = format!("trap 'exit 1' {0}; kill -{0} $$; exit 0", signal.as_raw());
+    Command::new("/bin/sh").args(["-c", &script]).output().is_ok_and(|shell| shell.status.success())
 }
 
 /// Signal 1 is the lowest bit.

@@ -88,7 +88,7 @@ impl NodeFaults {
     fn at(&self, point: &'static str) -> Option<Effect> {
         let effect = self.switches.check(point)?;
         if effect == Effect::Exit {
-            std::process::abort();
+            service_kit::faults::kill_this_process();
         }
         Some(effect)
     }

@@ -94,8 +94,9 @@ impl Node {
         addresses: Addresses,
     ) -> anyhow::Result<Self> {
         config.validate()?;
-        let client_port = service_kit::bind(config.client_addr)?;
-        let peer_port = service_kit::bind(config.peer_addr)?;
+        let client_port =
+            service_kit::server::bind_for_flag(config.client_addr, "--client-addr or --member")?;
+        let peer_port = service_kit::server::bind_for_flag(config.peer_addr, "--peer-addr or --member")?;
         note_free_ports(&mut config, &client_port, &peer_port)?;
         let me = config.me()?.clone();
         let (client_url, hosts) = (me.client_url(), config.hosts.clone().and(&me.client_addr));

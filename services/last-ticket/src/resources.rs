@@ -5,11 +5,11 @@
 //! the defaults, then the ports to which they have moved before, then free ones.
 
 use std::fs::{self, File, TryLockError};
-use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail};
+use service_kit::server::cannot_listen;
 use service_kit::{ReservedPort, free_ports};
 
 use crate::ShopConfig;
@@ -122,11 +122,13 @@ fn reserve_named(
     if own.iter().any(|own| own.port() == addr.port()) {
         bail!("port {} is named twice: choose another one with {flag}", addr.port());
     }
-    ReservedPort::new(addr).map_err(|error| match error.kind() {
-        ErrorKind::AddrInUse => {
-            anyhow!("cannot listen on {addr}: another program uses this port. Stop it, or choose another port with {flag}")
+    ReservedPort::new(addr).map_err(|error| {
+        let error = cannot_listen(addr, flag, error);
+        if flag != "--port" {
+            return error;
         }
-        _ => anyhow!("cannot listen on {addr} ({flag}): {error}"),
+        let other = if addr.port() == 8081 { 8082 } else { 8081 };
+        anyhow!("{error:#}\nFor example: `cargo run -- --port {other}`, or `last-ticket --port {other}`")
     })
 }
 

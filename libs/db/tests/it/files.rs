@@ -2,7 +2,7 @@
 
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
-use service_db::{Db, sqlite_url};
+use service_db::{Db, sqlite_url, with_reader};
 
 use crate::support::{MIGRATIONS, New, connect, owners, refusal};
 
@@ -32,6 +32,10 @@ async fn a_folder_and_a_file_can_have_each_byte_in_their_names() {
     let every_byte: Vec<u8> = (1..=u8::MAX).filter(|byte| *byte != b'/').collect();
     let special: [&[u8]; 5] = [b"a?path=encoded", b"%41?", b"file:a", b" a\n", b":memory:"];
     for name in every_byte.chunks(32).chain(special).map(OsStr::from_bytes) {
+        if cfg!(target_os = "macos") && name.to_str().is_none() {
+            testkit::skip_on_this_system("a file system that accepts a name that is not UTF-8");
+            continue;
+        }
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(name).join(name);
         let db = connect(&sqlite_url(&file)).await;
@@ -40,5 +44,15 @@ async fn a_folder_and_a_file_can_have_each_byte_in_their_names() {
         db.close().await;
         Db::check(&sqlite_url(&file), MIGRATIONS).await.unwrap();
         assert!(file.is_file() && dir.path().read_dir().unwrap().count() == 1, "{name:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_commit_empties_the_cache_of_the_drive_also_on_macos() {
+    let file = testkit::sqlite();
+    let db = connect(file.url()).await;
+    for (pragma, wanted) in [("pragma synchronous", 2), ("pragma fullfsync", 1)] {
+        let value = with_reader!(&db, c => sqlx::query_scalar::<_, i64>(pragma).fetch_one(c).await);
+        assert_eq!(value.unwrap(), wanted, "{pragma}");
     }
 }

@@ -1,13 +1,23 @@
 //! A port that is reserved before its server starts.
 
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 
 use axum::Router;
 use axum::http::Method;
+use service_kit::server::cannot_listen;
 use service_kit::{Hosts, NoResponse, Outgoing, ReservedPort, bind, http_client, serve};
 use tokio_util::sync::CancellationToken;
 
 use crate::support::WITHIN;
+
+#[test]
+fn the_error_for_a_port_says_what_to_change() {
+    let addr = SocketAddr::from(([127, 0, 0, 1], 80));
+    let text = |kind: ErrorKind| cannot_listen(addr, "--port", kind.into()).to_string();
+    assert!(text(ErrorKind::AddrInUse).ends_with("choose another port with --port"));
+    assert!(text(ErrorKind::PermissionDenied).ends_with("below 1024. Choose a higher port with --port"));
+}
 
 #[tokio::test]
 async fn a_request_to_a_reserved_port_never_reaches_another_program() {

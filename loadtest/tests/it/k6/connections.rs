@@ -178,6 +178,7 @@ async fn the_report_of_goose_counts_a_corrupt_body_as_a_failure() {
 }
 
 #[tokio::test]
+#[cfg_attr(target_os = "macos", ignore = "needs SSL_CERT_FILE, and macOS uses its keychain")]
 async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
     let openssl = |words: &str, folder: &Path| {
         let mut command = Command::new("openssl");

@@ -1,7 +1,5 @@
 //! A lock that is lost ends its command, with all that the command has started.
 
-use std::process::Stdio;
-
 use lock_client::{ClientConfig, LockClient};
 use testkit::eventually;
 use tokio::io::copy_bidirectional;
@@ -60,7 +58,7 @@ async fn forward(url: &str) -> (String, JoinSet<()>) {
 }
 
 /// `lockctl` leaves 100 ms between its SIGKILL and the end of the session, so this needs a machine that reacts within that time.
-#[thorough::only]
+#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lock() {
@@ -87,6 +85,8 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_that_reads_from_a_terminal_is_killed_with_its_children_as_well() {
+    use std::process::Stdio;
+
     use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
     // What runs at its far end must not have this one: it is hung up when the test ends.
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;

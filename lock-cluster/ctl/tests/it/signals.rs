@@ -6,8 +6,13 @@ use tokio::process::{Child, Command};
 use crate::{SOON, Shell, TTL_LONG, held};
 
 /// However the tests were started: under `nohup` or in the background, some signals are ignored.
-const HEARING: &[&str] = &["env", "--default-signal=HUP,INT,TERM,QUIT,USR1,USR2"];
-const NOT_HEARING: &[&str] = &["env", "--ignore-signal=HUP,INT,QUIT"];
+/// Only GNU's `env` can reset them, and macOS comes with Perl.
+const HEARING: &[&str] = if cfg!(target_os = "linux") {
+    &["env", "--default-signal=HUP,INT,TERM,QUIT,USR1,USR2"]
+} else {
+    &["perl", "-e", "$SIG{$_} = 'DEFAULT' for qw(HUP INT TERM QUIT USR1 USR2); exec @ARGV"]
+};
+const NOT_HEARING: &[&str] = &["sh", "-c", "trap '' HUP INT QUIT; exec \"$@\"", "sh"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
@@ -42,7 +47,6 @@ async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_signal_that_was_ignored_before_is_ignored_by_lockctl_and_by_the_command() {
     let shell = Shell::start().await;
     for signal in ["HUP", "INT", "QUIT"] {

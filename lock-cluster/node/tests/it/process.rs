@@ -127,3 +127,20 @@ fn the_contracts_flags_are_there_and_mistakes_are_one_clear_sentence() {
     let (good, _, error) = run(&["--id", "1", "--peer-addr", "0.0.0.0:8601"]);
     assert!(!good && error.contains("peer secret"), "{error}");
 }
+
+#[test]
+fn a_failed_start_names_the_flag_of_a_taken_port_and_the_common_variables_in_use() {
+    let (taken, dir) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let addr = taken.local_addr().unwrap().to_string();
+    for (flag, other) in [("--client-addr", "--peer-addr"), ("--peer-addr", "--client-addr")] {
+        let mut node = StdCommand::new(PROGRAM);
+        node.args([flag, &addr, other, "127.0.0.1:0"]).current_dir(&dir).env_clear();
+        let output = node.env("LOCK_NODE_ID", "1").env("ALLOWED_HOSTS", "django.example").output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(log.contains(&format!("another port with {flag}")), "{log}");
+        assert!(
+            log.contains("environment variables: ALLOWED_HOSTS") && !log.contains("LOCK_NODE_ID"),
+            "{log}"
+        );
+    }
+}

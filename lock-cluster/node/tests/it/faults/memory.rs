@@ -105,7 +105,7 @@ async fn assert_none_grows(
     }
 }
 
-#[thorough::only]
+#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_frozen_follower_does_not_use_the_memory_of_others_and_catches_up() {
@@ -158,7 +158,7 @@ async fn ask_and_never_read(url: String) -> u64 {
     said
 }
 
-#[thorough::only]
+#[cfg_attr(target_os = "linux", thorough::only)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_client_that_reads_no_answers_does_not_use_the_memory_of_a_node() {
