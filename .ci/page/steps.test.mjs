@@ -143,9 +143,9 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
 
     // The test's shop has only a loopback address, so this tab is told that it has another.
     const projector = await page.context().newPage();
-    await projector.route("**/assets/lab.js", async (route) => {
+    await projector.route("**/assets/invitation.js", async (route) => {
       const response = await route.fetch();
-      await route.fulfill({ response, body: (await response.text()).replace("location.hostname", '"laptop"') });
+      await route.fulfill({ response, body: (await response.text()).replace("LOOPBACK.test(hostname)", "false") });
     });
     await projector.goto("/explore");
     await shows(projector, "#lab .room p", [`${new URL(shop.url).host}/buy`, "Answers: 1"]);

@@ -21,12 +21,18 @@ const SALES_MAX = 1000;
 /** @type {Map<string, Sale>} After a reconnection, the front door sends sales again. */
 const sales = new Map();
 
+/** The shop counts a phone for this long after its last request. A restart forgets those whose screen is off. */
+const PHONE_COUNTS_MS = 120_000;
+let beforeLoss = { phones: 0, until: 0 };
+
 export const feed = {
   isLost: false,
   /** @type {import("../pictures/map.js").Topology | undefined} */
   topology: undefined,
   /** @type {{ phones: number, poll: Answers | null }} */
   audience: { phones: 0, poll: null },
+  /** Includes the phones that may still come back after a restart. */
+  expectedPhones: () => Math.max(feed.audience.phones, Date.now() < beforeLoss.until ? beforeLoss.phones : 0),
   /** @param {string | undefined} eventId */
   salesOf: (eventId) => [...sales.values()].filter((sale) => sale.event_id === eventId),
 };
@@ -42,6 +48,7 @@ export function listen(onMessage) {
   connect(PAGE, ({ name, data }) => {
     const value = data && JSON.parse(data);
     feed.isLost = name === "error";
+    if (feed.isLost) beforeLoss = { phones: feed.expectedPhones(), until: Date.now() + PHONE_COUNTS_MS };
     if (name === "topology" || name === "audience") feed[name] = value;
     if (name === "sales") addSales(value);
     onMessage(name, value);

@@ -67,7 +67,7 @@ export class Player {
    */
   neighbour(direction) {
     const at = this.visit.at + direction;
-    return feed.audience.phones < (BEATS[at]?.phonesMin ?? 0) ? at + direction : at;
+    return feed.expectedPhones() < (BEATS[at]?.phonesMin ?? 0) ? at + direction : at;
   }
 
   next() {
