@@ -13,6 +13,7 @@
 //! | `catalogue` | the exercises: rules, texts and programs |
 //! | `hints` | three hints for each exercise |
 //! | `lang` | English and Spanish |
+//! | `layout` | fits text and tables into the terminal |
 //! | `model` | the worlds, the shop and the search, without clock and I/O |
 //! | `program` | runs a copy of the learner's program and serves its calls |
 //! | `judge` | alternates between the search and the program until it has a verdict |
@@ -24,6 +25,7 @@ mod cli;
 mod hints;
 mod judge;
 mod lang;
+pub mod layout;
 mod model;
 pub mod plan;
 mod program;

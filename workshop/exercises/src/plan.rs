@@ -75,11 +75,24 @@ impl Part {
 
 /// Returns the line that leads from a list of labs or exercises to `last-ticket workshop`.
 pub fn invitation(program: &str, lang: Lang) -> String {
+    let workshop = workshop_command(program);
     tr!(
         lang,
-        "All labs and exercises, step by step: {program} workshop",
-        "Todo el taller, paso a paso: {program} workshop --lang es"
+        "All labs and exercises, step by step: {workshop}",
+        "Todo el taller, paso a paso: {workshop} --lang es"
     )
+}
+
+/// Returns the command that starts the workshop. `program` is its beginning, such as `last-ticket`.
+pub fn workshop_command(program: &str) -> String {
+    if is_in_compose() { program.to_owned() } else { format!("{program} workshop") }
+}
+
+/// Returns whether this is the service `workshop` of `docker-compose.yml`.
+///
+/// The learner's shell, editor and browser are then outside of the container, and need other commands and paths.
+pub fn is_in_compose() -> bool {
+    std::env::var("WORKSHOP_IN_COMPOSE").is_ok_and(|value| value == "true")
 }
 
 /// Returns the command `last-ticket exercise` with these arguments, as a learner types it.
@@ -98,6 +111,9 @@ pub fn program() -> String {
 
 fn find_program() -> String {
     const NAME: &str = "last-ticket";
+    if is_in_compose() {
+        return "docker compose run --rm workshop".to_owned();
+    }
     let started = std::env::args_os().next().unwrap_or_default();
     let path = Some(Path::new(&started)).filter(|path| started != NAME && path.ends_with(NAME));
     match path.and_then(|path| std::path::absolute(path).ok()?.into_os_string().into_string().ok()) {

@@ -4,10 +4,9 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
 use exercises::Lang;
-use kit_output::outln;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,9 +18,10 @@ use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 
 use crate::page::Page;
+use crate::pager::Pager;
 use crate::projector::{self, Findings, Part};
 use crate::words::{self, Word};
-use crate::{LabArgs, OwnShop, StartShop, keyboard, terminal};
+use crate::{LabArgs, OwnShop, StartShop, terminal};
 
 /// Seats and buyers of a round.
 const SEATS: u32 = 10;
@@ -44,8 +44,7 @@ pub(crate) struct Bench {
     pub(crate) lang: Lang,
     pub(crate) shop: Shop,
     pub(crate) lock_token: Option<Secret>,
-    is_interactive: bool,
-    is_in_workshop: bool,
+    pub(crate) pager: Pager,
     door: Peer,
     headers: HeaderMap,
     /// The front door whose page shows the lab.
@@ -73,13 +72,13 @@ impl Bench {
     /// Connects to the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
     pub(crate) async fn open(args: &LabArgs, needs_own: bool, start_shop: StartShop) -> anyhow::Result<Self> {
         let say = |word: Word| word[args.lang as usize];
-        let mut own = None;
+        let (pager, mut own) = (Pager::new(args), None);
         let target = args.target.as_deref().map(input::http_url).transpose().map_err(anyhow::Error::msg)?;
         let url = match &target {
             Some(url) if !needs_own => url.clone(),
             target => {
-                target.iter().for_each(|_| outln!("{}", say(words::NOT_TARGET)));
-                outln!("{}", say(words::STARTING));
+                target.iter().for_each(|_| pager.note(say(words::NOT_TARGET)));
+                pager.note(say(words::STARTING));
                 let dir = tempfile::tempdir().context("cannot create a temporary folder")?;
                 let shop = start_shop(dir.path().to_owned()).await?;
                 let url = shop.front_door();
@@ -98,8 +97,7 @@ impl Bench {
             lang: args.lang,
             shop,
             lock_token: args.lock_token.clone(),
-            is_interactive: args.is_interactive(),
-            is_in_workshop: args.is_in_workshop,
+            pager,
             door,
             headers,
             stage,
@@ -229,27 +227,6 @@ impl Bench {
         ready::wait(self.shop.base(), REST).await
     }
 
-    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the workshop.
-    pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
-        if self.is_interactive {
-            outln!();
-            let line = keyboard::ask(&terminal::paragraph(&self.say(prompt))).await;
-            if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
-                bail!(Stopped(self.lang));
-            }
-        }
-        Ok(())
-    }
-
-    /// In the workshop, waits for the Enter key before more text pushes a result off the screen.
-    pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
-        if self.is_in_workshop {
-            keyboard::forget_enter().await;
-            self.pause(words::MORE).await?;
-        }
-        Ok(())
-    }
-
     async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> Result<T, CallError> {
         Ok(call.context(self.headers.clone()).send().await?.body)
     }
@@ -275,9 +252,9 @@ impl Bench {
     }
 
     /// Prints a table. The first row has the heads.
-    pub(crate) fn table(&self, rows: &[Vec<String>]) {
+    pub(crate) async fn table(&self, rows: &[Vec<String>]) -> anyhow::Result<()> {
         self.findings.table.get_or_init(|| rows.to_vec());
-        outln!("\n{}", terminal::table(rows));
+        self.pager.print(&terminal::table(rows)).await
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use buyers::Order;
+use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::RightGuess;
@@ -30,13 +31,55 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
         all_served &= answer.is_completed();
         rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(took)]);
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     // The front door looks at the lock nodes twice a second.
     let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
-    bench.pause(BEFORE_RECONNECTING).await?;
-    bench.reconnect().await?;
-    bench.pause(AFTER_RECONNECTING).await?;
+    // The learner's browser cannot reach the page of a shop in the workshop's container.
+    if exercises::plan::is_in_compose() {
+        reconnect_with_tables(bench, old).await?;
+    } else {
+        bench.pager.pause(BEFORE_RECONNECTING).await?;
+        bench.reconnect().await?;
+        bench.pager.pause(AFTER_RECONNECTING).await?;
+    }
     Ok((is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2))
+}
+
+/// Prints how far the log of each node is, before and after the old leader is reconnected.
+async fn reconnect_with_tables(bench: &Bench, old: u64) -> anyhow::Result<()> {
+    bench.pager.let_read().await?;
+    let before = statuses(bench).await?;
+    bench.table(&logs(bench, &before, Some(old))).await?;
+    bench.pager.pause(LOGS_DIFFER).await?;
+    bench.reconnect().await?;
+    let committed = |status: &Value| status["committed_index"].as_u64();
+    let goal = before.iter().filter_map(committed).max();
+    let agree =
+        wait_until(async || Ok(statuses(bench).await?.iter().all(|it| committed(it) >= goal))).await?;
+    bench.table(&logs(bench, &statuses(bench).await?, None)).await?;
+    bench.pager.pause(if agree { LOGS_AGREE } else { MORE }).await
+}
+
+/// Returns the status of each lock node that answers.
+async fn statuses(bench: &Bench) -> anyhow::Result<Vec<Value>> {
+    let topology = bench.topology().await?;
+    let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
+    Ok(nodes.map(|node| node["status"].clone()).filter(Value::is_object).collect())
+}
+
+fn logs(bench: &Bench, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<String>> {
+    let mut rows = vec![[LOCK_NODE, TERM, LAST_ENTRY, COMMITTED].map(|word| bench.say(word)).to_vec()];
+    for status in statuses {
+        let mut row =
+            ["id", "term", "last_log_index", "committed_index"].map(|name| status[name].to_string());
+        if status["id"].as_u64() == isolated {
+            row[0] += &format!(" {}", bench.say(CUT_OFF));
+        } else if status["id"] == status["leader"] {
+            row[0] += &format!(" {}", bench.say(LEADER));
+        }
+        rows.push(row.to_vec());
+    }
+    rows
 }
 
 async fn leader(bench: &Bench) -> anyhow::Result<u64> {
@@ -53,7 +96,7 @@ pub(crate) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> 
             (rows, seen) = sell_without_majority(bench).await?;
         }
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     Ok(seen.then_some(3))
 }
 

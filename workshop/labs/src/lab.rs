@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, bail};
 use console::style;
-use exercises::Lang;
+use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use tokio_util::sync::CancellationToken;
 
@@ -11,6 +11,9 @@ use crate::page::Page;
 use crate::projector::Part;
 use crate::terminal::paragraph;
 use crate::{LabArgs, RightGuess, StartShop, cluster, keyboard, locks, money, options, paused, race, words};
+
+/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two for the keys.
+const LAST_ROWS: usize = 5;
 
 /// Whether an experiment has shown what its page describes. A race does not happen every time.
 pub(crate) enum Effect {
@@ -42,10 +45,12 @@ pub(crate) async fn run(
     let (title, shows_log) = (title(number, &page, lang), number == 4);
     let bench = Bench::open(args, number == 10, start_shop).await?;
     let lab = async {
-        if !args.is_in_workshop {
+        if plan::is_in_compose() {
+            // `docker compose run` publishes no port, so a link would lead nowhere.
+        } else if !args.is_in_workshop {
             outln!("{} {}", bench.say(words::WATCH), bench.link().await);
         } else if shows_log {
-            outln!("{}\n  {}", bench.say(words::WATCH_LOG), bench.link().await);
+            bench.pager.note(&format!("{}\n  {}", bench.say(words::WATCH_LOG), bench.link().await));
         }
         bench.show(&title, &page, Part::Question).await?;
         let guess = if guess.is_none() && args.is_interactive() { ask(&page, lang).await } else { guess };
@@ -53,7 +58,9 @@ pub(crate) async fn run(
         let right = play(number, &bench, &page).await?;
         bench.show(&title, &page, Part::Result(right)).await?;
         let verdict = style(paragraph(&verdict(&page, guess, right, lang))).bold();
-        outln!("\n{verdict}\n\n{}\n", paragraph(&page.why));
+        bench.pager.print(&verdict.to_string()).await?;
+        bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await?;
+        outln!();
         anyhow::Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
     };
     let effect = stop.run_until_cancelled(lab).await;

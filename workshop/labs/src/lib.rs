@@ -11,6 +11,7 @@
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
+//! | `pager` | prints the results, and waits until the learner has read them |
 //! | `bench` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
 //! | `stepper` | runs a purchase step by step |
@@ -28,6 +29,7 @@ mod options;
 mod orders;
 mod own_shop;
 mod page;
+mod pager;
 mod paused;
 mod projector;
 mod race;
@@ -146,8 +148,11 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
     let lang = args.lang;
     let say = |word: words::Word| word[lang as usize];
     let known = number.parse().ok().filter(|number| (1..=page::LABS).contains(number));
-    let number =
-        known.with_context(|| format!("{} {number}. {}", say(words::NO_LAB), say(words::ALL_LABS)))?;
+    let number = known.with_context(|| {
+        let program = program();
+        let list = tr!(lang, "{program} lab", "{program} lab --lang es");
+        format!("{} {number}. `{list}` {}", say(words::NO_LAB), say(words::ALL_LABS))
+    })?;
     let page = Page::read(number, lang);
     if args.why || args.commands {
         outln!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::{Plan, Progress, RunId, burst};
-use kit_output::outln;
 use lock_client::{ClientConfig, LockClient, LockError};
 use ticketing_types::Strategy;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -47,13 +46,15 @@ pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> 
     let row = |name, (finished, took): (usize, Duration), of: u32| {
         vec![bench.say(name), time(took), bench.of(finished, of)]
     };
-    bench.table(&[
-        vec![String::new(), bench.say(TIME), bench.say(FINISHED)],
-        row(ONE_BY_ONE, one_by_one, 2),
-        row(TOGETHER, together, 2),
-        row(LOCK_EACH, each, EVENTS),
-        row(LOCK_ALL, all, EVENTS),
-    ]);
+    bench
+        .table(&[
+            vec![String::new(), bench.say(TIME), bench.say(FINISHED)],
+            row(ONE_BY_ONE, one_by_one, 2),
+            row(TOGETHER, together, 2),
+            row(LOCK_EACH, each, EVENTS),
+            row(LOCK_ALL, all, EVENTS),
+        ])
+        .await?;
     let counts = (one_by_one.0, together.0, each.0, all.0);
     Ok((counts == (0, 2, EVENTS as usize, EVENTS as usize) && all.1 > each.1).then_some(3))
 }
@@ -90,9 +91,12 @@ pub(crate) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let session = |seconds, wait| vec![format!("{} {seconds} s", bench.say(SESSION)), time(wait)];
     let mut rows = vec![vec![String::new(), bench.say(NEXT_WAITS)], session(2, short), session(5, long)];
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));
-    bench.table(&rows);
-    if let Err(reason) = in_go {
-        outln!("\n{}", paragraph(&reason.to_string()));
+    bench.table(&rows).await?;
+    // A container would not find the Go that the learner installs.
+    if let Err(reason) = in_go
+        && !exercises::plan::is_in_compose()
+    {
+        bench.pager.print(&paragraph(&reason.to_string())).await?;
     }
     Ok((short > Duration::from_secs(1) && long > short).then_some(2))
 }
@@ -116,7 +120,7 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;
-    outln!("{}", bench.say(COMPILING)); // the first time, Go also compiles its library
+    bench.pager.note(&bench.say(COMPILING)); // the first time, Go also compiles its library
     let built = build.wait_with_output().await?;
     ensure!(built.status.success(), "go build article.go: {}", String::from_utf8_lossy(&built.stderr));
     let urls = lock_urls(bench).await?.join(",");

@@ -31,7 +31,7 @@ pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
         rows.push(vec![bench.say(name), statement(bench, &audit).await?, audit.sold.to_string()]);
         results.push((charges(&audit), audit.sold));
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     Ok((results == [(2, 2), (1, 1)]).then_some(2))
 }
 
@@ -47,7 +47,7 @@ pub(crate) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
         results.push(charges(&audit));
         rows.push(vec![bench.say(name), bench.outcome(&answer), statement(bench, &audit).await?]);
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     Ok((results == [2, 1]).then_some(2))
 }
 
@@ -80,12 +80,14 @@ pub(crate) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
     let row = |name, answer, audit: &AuditReport| {
         vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
     };
-    bench.table(&[
-        vec![String::new(), bench.say(ANSWER), bench.say(TICKETS), bench.say(CHARGES)],
-        row(bench.say(CRASHED), bench.outcome(&answer), &crashed),
-        row(format!("{} {}", time(took), bench.say(CONTINUED)), String::new(), &continued),
-        row(bench.say(TRIES_AGAIN), bench.outcome(&again), &last),
-    ]);
+    bench
+        .table(&[
+            vec![String::new(), bench.say(ANSWER), bench.say(TICKETS), bench.say(CHARGES)],
+            row(bench.say(CRASHED), bench.outcome(&answer), &crashed),
+            row(format!("{} {}", time(took), bench.say(CONTINUED)), String::new(), &continued),
+            row(bench.say(TRIES_AGAIN), bench.outcome(&again), &last),
+        ])
+        .await?;
     let counts = (crashed.sold, continued.sold, last.sold, last.charged, last.double_charged);
     Ok((answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0)).then_some(3))
 }

@@ -1,7 +1,7 @@
 //! Reads the pages of the labs. `en/lab-01.md` shows their form: a title, the question, the guesses, and the
 //! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the languages.
 
-use exercises::Lang;
+use exercises::{Lang, plan};
 
 /// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
 const SOURCE: &str = "source workshop/labs/by-hand.sh";
@@ -59,7 +59,11 @@ impl Page {
                 .filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1))
                 .collect(),
             why: one_line(why),
-            commands: blocks.map(|(_, code)| code).collect::<String>().trim_end().replace(SOURCE, FUNCTIONS),
+            commands: blocks
+                .map(|(_, code)| code)
+                .collect::<String>()
+                .trim_end()
+                .replace(SOURCE, &functions()),
         }
     }
 }
@@ -67,9 +71,19 @@ impl Page {
 /// Returns the worksheet for a reader outside of the repository's pages.
 pub(crate) fn worksheet(lang: Lang) -> String {
     // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
-    let text = WORKSHEET[lang as usize].replace("../../../", "");
+    let mut text = WORKSHEET[lang as usize].replace("../../../", "");
+    if plan::is_in_compose() {
+        let command = format!("\n{} loadtest race http://host.docker.internal:", plan::program());
+        text = text.replace("\nloadtest race ", &command);
+    }
     // The marks of its code blocks are for the checks of the documentation.
     text.split_inclusive('\n').filter(|line| !line.starts_with("```")).collect()
+}
+
+/// Returns the shell functions without their comments, which an interactive zsh would read as commands.
+fn functions() -> String {
+    let lines = FUNCTIONS.lines().filter(|line| !line.starts_with('#'));
+    lines.flat_map(|line| [line.split_once(" # ").map_or(line, |(code, _)| code), "\n"]).collect()
 }
 
 fn one_line(text: &str) -> String {
@@ -95,7 +109,8 @@ mod tests {
                 assert!(page.question.len() <= 500 && page.why.len() <= 800, "{name}: too long for a poll");
                 let ends = page.why.split_whitespace().filter(|word| word.ends_with(['.', '?', '!']));
                 assert!((1..=5).contains(&ends.count()), "{name}: one to five sentences: {}", page.why);
-                assert!(page.commands.contains(FUNCTIONS), "{name}: no commands");
+                assert!(page.commands.contains(&functions()), "{name}: no commands");
+                assert!(!page.commands.contains("# "), "{name}: a comment");
             }
         }
     }

@@ -4,8 +4,8 @@
 //! and then only the row's version refuses his. All tokens, numbers and statements that the lab prints come from the shop.
 
 use buyers::Plan;
+use exercises::layout;
 use futures::future::{join_all, try_join_all};
-use kit_output::outln;
 use serde_json::json;
 use ticketing_types::Strategy;
 use ticketing_types::stepping::Step;
@@ -56,15 +56,16 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
         scenes.extend(scene.map(|scene| json!({ "title": bench.say(name), "scene": scene })));
     }
     bench.findings.scenes.get_or_init(|| scenes);
-    bench.table(&rows);
+    bench.table(&rows).await?;
     let say = |word| bench.say(word);
     for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {
-        bench.let_read().await?;
-        outln!("\n{} ({}):\n{}", say(STEPS), say(name), terminal::table(&timeline(steps, say)));
+        bench.pager.let_read().await?;
+        let table = terminal::indent(layout::steps(&timeline(steps, say)));
+        bench.pager.print(&format!("{} ({}):\n{table}", say(STEPS), say(name))).await?;
     }
     // The last sale has the check.
-    bench.let_read().await?;
-    outln!("\n{}", statement(sql[SALES.len() - 1].as_deref(), page, say));
+    bench.pager.let_read().await?;
+    bench.pager.print(&statement(sql[SALES.len() - 1].as_deref(), page, say)).await?;
     Ok((results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)]).then_some(3))
 }
 

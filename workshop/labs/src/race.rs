@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use buyers::stats::median;
+use exercises::layout;
 use futures::future::join_all;
-use kit_output::outln;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
 use ticketing_types::{CallContext, Strategy};
@@ -20,15 +20,21 @@ use crate::words::*;
 pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
 
-    bench.let_read().await?;
-    outln!("\n{}", paragraph(&bench.say(ALL_ORDERS)));
-    let orders = orders::all(bench.lang);
+    bench.pager.let_read().await?;
+    let (mut introduction, mut orders) = (bench.say(ALL_ORDERS), orders::all(bench.lang));
+    if layout::width() < layout::TEXT_WIDTH {
+        introduction += " A = Ana, B = Ben.";
+        for step in orders.iter_mut().flat_map(|(steps, _)| steps) {
+            *step = step.replace("Ana", "A").replace("Ben", "B");
+        }
+    }
+    bench.pager.print(&paragraph(&introduction)).await?;
     let twice = orders.iter().filter(|(_, sold)| *sold == 2).count();
     let count = orders.len();
     let mut rows = vec![[vec![String::new(); 4], vec![bench.say(TICKETS)]].concat()];
     rows.extend(orders.into_iter().map(|(steps, sold)| [steps, vec![sold.to_string()]].concat()));
-    bench.table(&rows);
-    outln!("\n{} {}", bench.of(twice, count), bench.say(SELL_TWICE));
+    bench.table(&rows).await?;
+    bench.pager.print(&format!("{} {}", bench.of(twice, count), bench.say(SELL_TWICE))).await?;
     Ok(sold.map(guess_for_sold))
 }
 
@@ -41,11 +47,13 @@ pub(crate) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
             two = reserve(bench, 2).await?;
         }
     }
-    bench.table(&[
-        vec![String::new(), bench.say(SEATS_HELD)],
-        vec![bench.say(ONE_INSTANCE), bench.of(one, 10)],
-        vec![bench.say(TWO_INSTANCES), bench.of(two, 10)],
-    ]);
+    bench
+        .table(&[
+            vec![String::new(), bench.say(SEATS_HELD)],
+            vec![bench.say(ONE_INSTANCE), bench.of(one, 10)],
+            vec![bench.say(TWO_INSTANCES), bench.of(two, 10)],
+        ])
+        .await?;
     Ok((one == 10 && two > 10).then_some(2))
 }
 
@@ -89,7 +97,7 @@ pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
         wait = typical(waits);
         rows.push(vec![bench.say(name), time(typical(purchases)), time(wait)]);
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     // The last row is the one with the lock.
     Ok(seen.then_some(match wait.as_micros() {
         ..100 => 1,
@@ -134,6 +142,6 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<O
             round.oversold.to_string(),
         ]);
     }
-    bench.table(&rows);
+    bench.table(&rows).await?;
     Ok(first.filter(|_| seen))
 }

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-/// Columns of a printed paragraph.
-pub(crate) const WIDTH: usize = 80;
-
-pub(crate) fn paragraph(text: &str) -> String {
-    // The name of a file or a flag stays in one line.
-    textwrap::fill(text, textwrap::Options::new(WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation))
-}
+use exercises::layout;
+pub(crate) use exercises::layout::paragraph;
 
 /// The first row has the heads.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    textwrap::indent(&service_kit::table(rows[0].clone()).add_rows(&rows[1..]).trim_fmt(), "  ")
+    indent(layout::table(service_kit::table(rows[0].clone()).add_rows(&rows[1..])))
+}
+
+/// Indents a table, if the terminal has room for that.
+pub(crate) fn indent(table: String) -> String {
+    let indented = textwrap::indent(&table, "  ");
+    if layout::has_room_for(&indented) { indented } else { table }
 }
 
 /// `2.4 s`, `24 ms`, or `0.3 ms`.

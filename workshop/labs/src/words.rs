@@ -29,7 +29,7 @@ words! {
     AT_THE_END: "At the end:", "Para terminar:";
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
     NO_LAB: "there is no lab", "no existe el laboratorio";
-    ALL_LABS: "`last-ticket lab` lists all labs", "`last-ticket lab --lang es` muestra todos";
+    ALL_LABS: "lists all labs", "muestra todos";
     NO_SHOP: "no shop answers there. Start one with `last-ticket`, or leave out --target",
         "ahí no responde ninguna tienda. Inicia una con `last-ticket`, o quita --target";
     NO_FAULTS: "this shop was started without faults, which the labs need",
@@ -54,7 +54,13 @@ words! {
     FINISHED: "finished", "terminados";
     TIME: "time", "tiempo";
     NEXT_WAITS: "the next one waits", "el siguiente espera";
+    LOCK_NODE: "node", "nodo";
+    TERM: "term", "mandato";
+    LAST_ENTRY: "last entry", "última entrada";
+    COMMITTED: "committed up to", "confirmado hasta";
     // rows of tables
+    CUT_OFF: "(isolated)", "(aislado)";
+    LEADER: "(leader)", "(líder)";
     NO_LOCK: "without a lock", "sin bloqueo";
     MUTEX: "with a mutex in each instance", "con un mutex en cada instancia";
     LOCK: "with a shared lock", "con un bloqueo compartido";
@@ -116,6 +122,10 @@ words! {
         "Mira el registro en la página: la entrada nueva del nodo aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
     AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",
         "Una entrada del líder nuevo la reemplaza. Pulsa Enter para ver la respuesta.";
+    LOGS_DIFFER: "Each node has a log. An entry is committed when a majority has it, so the isolated node commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the node.",
+        "Cada nodo tiene un registro. Una entrada se confirma cuando la tiene la mayoría, así que el nodo aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el nodo.";
+    LOGS_AGREE: "The node has taken the entries of the new leader. Press Enter for the answer.",
+        "El nodo tomó las entradas del líder nuevo. Pulsa Enter para ver la respuesta.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";

@@ -2,14 +2,12 @@
 //!
 //! A shell reads the CR as a part of the last word of each line. The errors that follow do not show this character.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
+use super::watch;
 use crate::lang::{Lang, tr};
 use crate::program::Program;
 
-const READ_BYTES_MAX: u64 = 1 << 16;
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 
 /// Says what to do if the command names such a script.
@@ -37,9 +35,5 @@ fn script_with_crlf(program: &Program) -> Option<&Path> {
 }
 
 fn beginning(path: &Path) -> Option<String> {
-    // Opening a pipe could wait for ever.
-    let file = path.is_file().then(|| File::open(path))?.ok()?;
-    let mut bytes = Vec::new();
-    file.take(READ_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+    Some(String::from_utf8_lossy(&watch::beginning(path)?).into_owned())
 }

@@ -20,6 +20,7 @@ use kit_output::{errln, outln};
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::hints::{self, HINTS};
 use crate::lang::{Lang, tr};
+use crate::layout::{self, paragraph};
 use crate::plan::{self, exercise_command};
 use crate::program::Program;
 pub use starters::Language;
@@ -28,7 +29,6 @@ pub use watch::Sources;
 
 /// The exit status if there is no verdict.
 pub const COULD_NOT_RUN: u8 = 3;
-const TEXT_WIDTH: usize = 80;
 
 /// Fix a race in your own program, in any language; a judge tries the orders of its calls
 #[derive(Clone, Debug, clap::Parser)]
@@ -128,15 +128,16 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
         ));
     }
     if hint_step.is_none() && !args.solution {
-        say(&starters::task(exercise, language, lang));
+        say(&starters::task(exercise, language, lang, layout::width()));
         starters::offer_init(exercise, language, lang);
     }
     Ok(0)
 }
 
 fn hint(exercise: &Exercise, step: usize, lang: Lang) -> String {
-    let text = textwrap::fill(hints::BY_EXERCISE[exercise.number - 1][step - 1][lang as usize], TEXT_WIDTH);
-    tr!(lang, "Hint {step} of {HINTS}:\n{text}", "Pista {step} de {HINTS}:\n{text}")
+    let text = hints::BY_EXERCISE[exercise.number - 1][step - 1][lang as usize];
+    let gap = if layout::is_low() { ' ' } else { '\n' };
+    paragraph(&tr!(lang, "Hint {step} of {HINTS}:{gap}{text}", "Pista {step} de {HINTS}:{gap}{text}"))
 }
 
 fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {

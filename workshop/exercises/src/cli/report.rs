@@ -1,10 +1,11 @@
 //! Puts a verdict into words: what went wrong, and what was tried.
 
 use super::table::{BUYERS, Narrator, copy_name};
-use super::{TEXT_WIDTH, causes, line_ends};
+use super::{causes, line_ends};
 use crate::catalogue::Exercise;
 use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, Tried, Verdict};
 use crate::lang::{Lang, plural, tr};
+use crate::layout::{self, paragraph};
 use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
 use crate::model::search::{Loops, STATES_MAX};
 use crate::model::shop::Wrong;
@@ -38,8 +39,8 @@ impl Report<'_> {
 
     pub(super) fn not_yet(&self, failure: &Failure) -> String {
         let lang = self.lang;
-        let cause = line_ends::advice(self.program, lang)
-            .or_else(|| Some(textwrap::fill(&causes::cause(failure, lang)?, TEXT_WIDTH)));
+        let cause =
+            line_ends::advice(self.program, lang).or_else(|| Some(paragraph(&causes::cause(failure, lang)?)));
         let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
         let failure = self.failure(failure);
         tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
@@ -69,7 +70,7 @@ impl Report<'_> {
                 "Nota: en un conflicto, un comprador puede rendirse aunque quede un asiento. La tarea lo permite; \
                  una tienda real esperaría o reintentaría."
             );
-            lines.push(textwrap::fill(&note, TEXT_WIDTH));
+            lines.push(paragraph(&note));
         }
         lines.join("\n")
     }
@@ -115,6 +116,9 @@ impl Report<'_> {
                     "The program must also work for {world}",
                     "El programa también debe funcionar con {world}"
                 )
+            }
+            FoundBy::Search(Loops::Whole) if layout::is_low() => {
+                tr!(lang, "The shortest order", "El orden más corto")
             }
             FoundBy::Search(Loops::Whole) => {
                 tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
@@ -232,7 +236,7 @@ impl Report<'_> {
             "Orders tried: {orders}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
             "Órdenes probados: {orders}. Casos: {worlds}. Límites: 2 copias; {faults}."
         );
-        textwrap::fill(&(text + &self.left_out(tried)), TEXT_WIDTH)
+        paragraph(&(text + &self.left_out(tried)))
     }
 
     fn left_out(&self, tried: &[Tried]) -> String {

@@ -6,10 +6,11 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 
-use super::{TEXT_WIDTH, say};
+use super::say;
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
 use crate::lang::{Lang, tr};
-use crate::plan::exercise_command;
+use crate::layout::TEXT_WIDTH;
+use crate::plan::{self, exercise_command};
 
 /// A programming language that has starters. Its number is the place of its code in the catalogue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -112,7 +113,7 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
     Ok(())
 }
 
-pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> String {
+pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: usize) -> String {
     let (number, title) = (exercise.number, exercise.title[lang as usize]);
     let further_cases = if exercise.goal.is_payment() {
         tr!(
@@ -127,7 +128,7 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang) -> Strin
             "El juez también prueba otras cantidades de asientos: el inventario debe seguir siendo correcto."
         )
     };
-    let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), TEXT_WIDTH);
+    let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), width);
     let (check, judge) = (language.check_command(exercise, lang), exercise_command(lang, number));
     tr!(
         lang,
@@ -144,6 +145,13 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
     }
     let name = language.to_possible_value().expect("no language is hidden");
     let init = exercise_command(lang, format!("init --language {}", name.get_name()));
+    if plan::is_in_compose() {
+        return say(&tr!(
+            lang,
+            "\nTo create {file}, run:\n  {init}",
+            "\nPara crear {file}, ejecuta:\n  {init}"
+        ));
+    }
     say(&tr!(
         lang,
         "\n{file} is not in this folder. Go to the folder of your exercises,\n\
@@ -166,7 +174,7 @@ fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
     let comment = if language == Language::Python { "# " } else { "// " };
     let mut files = vec![(language.file("shop"), translate(HELPER[language as usize], lang))];
     for exercise in &EXERCISES {
-        let task = textwrap::indent(&task(exercise, language, lang), comment);
+        let task = textwrap::indent(&task(exercise, language, lang, TEXT_WIDTH), comment);
         let code = translate(exercise.starter[language as usize], lang);
         files.push((language.file(exercise.file), format!("{task}\n\n{code}")));
     }

@@ -5,6 +5,7 @@
 use comfy_table::{Table, presets};
 
 use crate::lang::{Lang, plural, tr};
+use crate::layout;
 use crate::model::call::{Call, Name, Reply};
 use crate::model::order::{Loss, Step};
 use crate::model::world::{Copies, World};
@@ -56,7 +57,7 @@ impl<'a> Narrator<'a> {
             row[1 + who] = text;
             row
         });
-        columns([header].into_iter().chain(rows))
+        layout::steps(&[header].into_iter().chain(rows).map(Vec::from).collect::<Vec<_>>())
     }
 
     pub(super) fn call(&mut self, call: &Call) -> String {

@@ -1,11 +1,13 @@
 //! Notices that the learner has saved a file.
 //!
-//! Compares the times and sizes of the files, which also works in folders that a container or a virtual machine shares. Only
-//! source files count, so that a log or a compiler's output does not start the judge again.
+//! Looks at the files several times a second, because a folder that a container or a virtual machine shares may deliver no
+//! file events. Only source files count, so that a log or a compiler's output does not start the judge again.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::path::PathBuf;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use walkdir::{DirEntry, WalkDir};
@@ -17,26 +19,35 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const SAVE_TIME: Duration = Duration::from_millis(100);
 const DEPTH_MAX: usize = 4;
 const FILES_MAX: usize = 5_000;
+/// Two saves can have the same time and size, because some shared folders count whole seconds. So the content of the first
+/// files is compared, too. The limits keep this cheap in a large project.
+const READ_FILES_MAX: usize = 50;
+const READ_BYTES_MAX: u64 = 1 << 16;
 const EXTENSIONS: &str =
     "c cc cjs clj cpp cs dart erl ex exs go h hs java js kt lua mjs ml php pl py rb rs scala sh swift ts zig";
 
 /// The files that the command names and the source files in this folder, at one moment.
 pub struct Sources<'a> {
     program: &'a Program,
-    modified: BTreeMap<PathBuf, (SystemTime, u64)>,
+    modified: BTreeMap<PathBuf, (SystemTime, u64, Option<Vec<u8>>)>,
 }
 
 impl<'a> Sources<'a> {
     pub(super) fn of(program: &'a Program) -> Self {
         let named = program.args.iter().chain([&program.name]).map(PathBuf::from);
-        let folder =
-            WalkDir::new(".").min_depth(1).max_depth(DEPTH_MAX).into_iter().filter_entry(is_learners);
+        let folder = WalkDir::new(".")
+            .min_depth(1)
+            .max_depth(DEPTH_MAX)
+            .sort_by_file_name()
+            .into_iter()
+            .filter_entry(is_learners);
         let is_source =
             |path: &PathBuf| EXTENSIONS.split(' ').any(|known| path.extension() == Some(known.as_ref()));
         let sources = folder.flatten().take(FILES_MAX).map(DirEntry::into_path).filter(is_source);
-        let modified = named.chain(sources).filter_map(|path| {
+        let modified = named.chain(sources).enumerate().filter_map(|(number, path)| {
             let file = path.metadata().ok().filter(|file| file.is_file())?;
-            Some((path, (file.modified().ok()?, file.len())))
+            let content = if number < READ_FILES_MAX { beginning(&path) } else { None };
+            Some((path, (file.modified().ok()?, file.len(), content)))
         });
         Self { program, modified: modified.collect() }
     }
@@ -61,6 +72,15 @@ impl<'a> Sources<'a> {
         // Many editors first empty the old file or move it away, and then write the new one.
         tokio::time::sleep(SAVE_TIME).await;
     }
+}
+
+/// Returns the first bytes of a file.
+pub(super) fn beginning(path: &Path) -> Option<Vec<u8>> {
+    // Opening a pipe could wait for ever.
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    let mut bytes = Vec::new();
+    file.take(READ_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
 }
 
 fn is_learners(entry: &DirEntry) -> bool {

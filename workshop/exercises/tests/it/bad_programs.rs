@@ -1,9 +1,5 @@
 //! A program that cannot be judged gets one message and status 3, and leaves no process behind.
 
-use std::time::Duration;
-
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
-
 use crate::support::Folder;
 
 #[test]
@@ -73,6 +69,10 @@ fn a_wrong_request_is_explained() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn no_process_is_left_after_a_verdict_or_a_signal() {
+    use std::time::Duration;
+
+    use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+
     let children = "sleep 60 & echo $! >>pids; echo $(setsid sh -c 'sleep 60 >&2 & echo $!') >>pids";
     let none_is_left = |folder: &Folder| {
         let pids = folder.read("pids");

@@ -4,12 +4,28 @@ use std::path::Path;
 use std::time::Duration;
 
 use console::{Color, style};
-use exercises::{HINTS, Judgement, Lang, Language, Task, tr};
-use kit_output::outln;
+use exercises::{HINTS, Judgement, Lang, Language, Task, layout, tr};
 
-use super::screen::{Input, Move, Screen, Step, explain_keys};
+use super::screen::{Input, Move, Screen, Step, explain_keys, resized};
+use super::view::View;
 use super::welcome::is_installed;
 use crate::terminal::paragraph;
+
+/// The help that the learner has asked for. It stays on the screen when the file is saved.
+#[derive(Default)]
+struct Help {
+    hints_given: usize,
+    shows_solution: bool,
+}
+
+/// What the learner can ask for after a verdict.
+#[derive(Clone, Copy)]
+enum Key {
+    Leave(Move),
+    Again,
+    Hint,
+    Solution,
+}
 
 /// Watches an exercise until the learner leaves it.
 pub(super) async fn show(
@@ -18,14 +34,15 @@ pub(super) async fn show(
     language: Language,
     timeout: Duration,
 ) -> anyhow::Result<Move> {
-    let task = Task::new(number, language, step.progress.lang(), timeout);
+    let lang = step.progress.lang();
+    let task = Task::new(number, language, lang, timeout);
     // Not at each save: an editor can remove the file for a moment, and a starter must not take its place.
     task.write_starters().map_err(anyhow::Error::msg)?;
-    let mut hints_given = 0;
+    let mut help = Help::default();
     loop {
-        let sources = task.sources();
-        step.begin();
-        outln!("{}\n", paragraph(task.description()));
+        let (sources, columns) = (task.sources(), layout::columns());
+        let footer = help.hints(&task).pop().unwrap_or_default();
+        View { body: paragraph(task.description()), footer, ..step.view() }.draw(0, lang);
         let mut typed = None;
         let judgement = tokio::select! {
             judgement = task.judge() => judgement,
@@ -36,13 +53,103 @@ pub(super) async fn show(
         if sources.have_changed() {
             continue;
         }
-        record(&mut step, &judgement)?;
-        outln!("{}", paragraph(&standing(&step, &task, language, &judgement)));
+        match judgement {
+            Judgement::Solved(_) => {
+                step.tick()?;
+                help = Help::default();
+            }
+            Judgement::NotYet(_) => step.untick()?,
+            Judgement::Unknown(_) => {} // without a verdict, the tick stays as it is
+        }
+        let judged = Judged { step: &step, task: &task, language, judgement: &judgement };
         tokio::select! {
             () = sources.changed() => {}
-            next = answer_keys(&step, &task, &judgement, typed, &mut hints_given) => return Ok(next),
+            // The judge has made its table for the old width.
+            () = async { while layout::columns() == columns { resized().await } } => {}
+            next = judged.answer_keys(typed, &mut help) => match next {
+                Some(next) => return Ok(next),
+                None => task.write_starters().map_err(anyhow::Error::msg)?,
+            },
         }
     }
+}
+
+impl Help {
+    /// Returns the hints up to the latest one. After the last hint, the key gives the first one again.
+    fn hints(&self, task: &Task) -> Vec<String> {
+        let latest = self.hints_given.checked_sub(1).map_or(0, |earlier| earlier % HINTS + 1);
+        (1..=latest).map(|step| coloured(&task.hint(step), Color::Cyan)).collect()
+    }
+}
+
+/// The screen after a judgement.
+struct Judged<'a> {
+    step: &'a Step<'a>,
+    task: &'a Task,
+    language: Language,
+    judgement: &'a Judgement,
+}
+
+impl Judged<'_> {
+    /// Gives help on request, until the learner leaves the screen. Returns `None` if the judge shall run again.
+    async fn answer_keys(&self, typed: Option<String>, help: &mut Help) -> Option<Move> {
+        let (screen, lang) = (self.step.screen, self.step.progress.lang());
+        let mut key = typed.and_then(|text| self.key(Input::Text(text)).ok());
+        loop {
+            match key {
+                Some(Key::Leave(next)) => return Some(next),
+                Some(Key::Again) => return None,
+                Some(Key::Hint) => *help = Help { hints_given: help.hints_given + 1, shows_solution: false },
+                Some(Key::Solution) => help.shows_solution = true,
+                None => {}
+            }
+            key = Some(screen.ask(lang, || self.view(help, key), |input| self.key(input)).await);
+        }
+    }
+
+    fn key(&self, input: Input) -> Result<Key, String> {
+        match input {
+            Input::Move(next) => Ok(Key::Leave(next)),
+            Input::Enter if matches!(self.judgement, Judgement::Solved(_)) => Ok(Key::Leave(Move::Forward)),
+            Input::Enter => Ok(Key::Again),
+            Input::Text(text) => match text.as_str() {
+                "h" | "hint" | "p" | "pista" => Ok(Key::Hint),
+                "!" | "solution" | "solución" | "solucion" => Ok(Key::Solution),
+                _ => Err(explain_keys(self.step.progress.lang())),
+            },
+        }
+    }
+
+    /// Shows everything if it fits. If not, the newest text comes first, and the latest hint is on each page.
+    fn view(&self, help: &Help, last_key: Option<Key>) -> View {
+        let Self { step, task, language, judgement } = *self;
+        let (description, verdict) = (paragraph(task.description()), verdict(judgement));
+        let (solution, hints) = match help.shows_solution {
+            true => (task.solution().replace("\n\n\n", "\n\n"), Vec::new()),
+            false => (String::new(), help.hints(task)),
+        };
+        let mut view = View {
+            body: paragraphs([&description, &verdict, &solution].into_iter().chain(&hints)),
+            footer: paragraph(&standing(step, task, language, judgement)),
+            prompt: step.keys(&own_keys(judgement, help.hints_given, step.progress.lang())),
+            ..step.view()
+        };
+        if !view.fits() {
+            view.body = paragraphs(match last_key {
+                Some(Key::Solution) => [&solution, &verdict, &description],
+                _ => [&verdict, &solution, &description],
+            });
+            if let Some(hint) = hints.last() {
+                view.footer = format!("{hint}\n{}", view.footer);
+            }
+        }
+        view
+    }
+}
+
+fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let texts = texts.into_iter().map(|text| text.trim_end()).filter(|text| !text.is_empty());
+    texts.collect::<Vec<_>>().join("\n\n")
 }
 
 /// Waits for a key that leaves the screen, so that a program with an endless loop does not hold the learner.
@@ -58,28 +165,24 @@ async fn leaving(screen: &Screen, typed: &mut Option<String>) -> Move {
     }
 }
 
-/// Saves and prints the judgement. Without a verdict, the tick stays as it is.
-fn record(step: &mut Step<'_>, judgement: &Judgement) -> anyhow::Result<()> {
+fn verdict(judgement: &Judgement) -> String {
     let (text, colour) = match judgement {
-        Judgement::Solved(text) => {
-            step.tick()?;
-            (text, Color::Green)
-        }
-        Judgement::NotYet(text) => {
-            step.untick()?;
-            (text, Color::Red)
-        }
+        Judgement::Solved(text) => (text, Color::Green),
+        Judgement::NotYet(text) => (text, Color::Red),
         Judgement::Unknown(text) => (text, Color::Yellow),
     };
     // Tables and the program's own output have two spaces in a row. They must keep their lines.
-    let wrap = |line: &str| if line.contains("  ") { line.to_owned() } else { paragraph(line) };
-    let text = text.lines().map(wrap).collect::<Vec<_>>().join("\n");
-    let (verdict, details) = text.split_at(text.find(':').unwrap_or_default());
-    outln!("{}{details}\n", style(verdict).fg(colour).bold());
-    Ok(())
+    let wrap = |line: &str| if line.contains("  ") { layout::fit(line) } else { paragraph(line) };
+    coloured(&text.lines().map(wrap).collect::<Vec<_>>().join("\n"), colour)
 }
 
-/// Says where the learner stands, and what to do. A long output can push the verdict itself off the screen.
+/// Highlights the words before the first colon.
+fn coloured(text: &str, colour: Color) -> String {
+    let (label, details) = text.split_at(text.find(':').unwrap_or_default());
+    format!("{}{details}", style(label).fg(colour).bold())
+}
+
+/// Says where the learner stands, and what to do. The verdict itself can be on another page.
 fn standing(step: &Step<'_>, task: &Task, language: Language, judgement: &Judgement) -> String {
     let lang = step.progress.lang();
     let state = match judgement {
@@ -113,42 +216,14 @@ fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
             "{file} is missing. Press Enter for a new one.",
             "Falta {file}. Pulsa Enter para crear uno nuevo."
         )
+    } else if layout::is_low() {
+        tr!(lang, "Edit {file}", "Edita {file}")
     } else {
         tr!(
             lang,
             "Open {file} in your editor, fix it, and save.",
             "Abre {file} en tu editor, corrígelo y guarda."
         )
-    }
-}
-
-/// Prints hints and the solution on request, until the learner leaves the screen.
-async fn answer_keys(
-    step: &Step<'_>,
-    task: &Task,
-    judgement: &Judgement,
-    mut typed: Option<String>,
-    hints_given: &mut usize,
-) -> Move {
-    let lang = step.progress.lang();
-    loop {
-        let input = match typed.take() {
-            Some(text) => Input::Text(text),
-            None => step.screen.ask(&step.keys(&own_keys(judgement, *hints_given, lang))).await,
-        };
-        match input {
-            Input::Move(next) => return next,
-            Input::Enter if matches!(judgement, Judgement::Solved(_)) => return Move::Forward,
-            Input::Enter => return Move::To(step.part),
-            Input::Text(text) => match text.as_str() {
-                "h" | "hint" | "p" | "pista" => {
-                    outln!("\n{}\n", task.hint(*hints_given % HINTS + 1));
-                    *hints_given += 1;
-                }
-                "!" | "solution" | "solución" | "solucion" => outln!("\n{}", task.solution()),
-                _ => explain_keys(lang),
-            },
-        }
     }
 }
 

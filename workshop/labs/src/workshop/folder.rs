@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::ValueEnum as _;
+use exercises::plan::is_in_compose;
 use exercises::{Lang, Language, tr};
 use tempfile::NamedTempFile;
 
@@ -21,6 +22,7 @@ const FILE_BYTES_MAX: u64 = 1 << 16;
 
 /// The current folder of the process, locked against a second workshop.
 pub(super) struct Folder {
+    /// Its path, as the learner knows it.
     pub(super) path: PathBuf,
     /// Its path from the folder in which the workshop was started.
     place: PathBuf,
@@ -29,6 +31,9 @@ pub(super) struct Folder {
 
 /// Returns the current folder if it is empty or has the exercises. Among other files, the workshop gets its own folder.
 pub(super) fn choose() -> &'static Path {
+    if is_in_compose() {
+        return Path::new("."); // Compose has mounted the host's `my-workshop` here
+    }
     let mut entries = fs::read_dir(".").into_iter().flatten().flatten();
     let is_empty = entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."));
     let has_starters = Language::value_variants().iter().any(|language| language.has_starters());
@@ -53,6 +58,7 @@ pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
 impl Folder {
     pub(super) fn enter(place: &Path, lang: Lang) -> anyhow::Result<Self> {
         let path = std::path::absolute(place).with_context(|| cannot_write(place, lang))?;
+        let on_host = is_in_compose().then_some(Path::new(OWN_FOLDER));
         let open = || {
             fs::create_dir_all(&path)?;
             std::env::set_current_dir(&path)?;
@@ -60,17 +66,21 @@ impl Folder {
             NamedTempFile::new_in(".").map_err(|error| error.kind())?;
             File::open(".")
         };
+        let path = on_host.unwrap_or(&path).to_owned();
         let lock = open().with_context(|| cannot_write(&path, lang))?;
         // Any other error means that this file system has no locks. The workshop works there, too.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             let path = path.display();
+            // A container continues when its terminal is closed.
+            let how =
+                if is_in_compose() { ":\n  docker compose kill --remove-orphans workshop" } else { "." };
             bail!(tr!(
                 lang,
-                "A workshop is already running in {path}.\nContinue in its terminal, or quit it first.",
-                "Ya hay un taller en marcha en {path}.\nContinúa en su terminal, o ciérralo primero."
+                "A workshop is already running in {path}.\nContinue in its terminal, or quit it first{how}",
+                "Ya hay un taller en marcha en {path}.\nContinúa en su terminal, o ciérralo primero{how}"
             ));
         }
-        Ok(Self { path, place: place.to_owned(), _lock: lock })
+        Ok(Self { path, place: on_host.unwrap_or(place).to_owned(), _lock: lock })
     }
 
     /// Returns the path under which the learner finds a file of this folder.

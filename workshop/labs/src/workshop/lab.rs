@@ -1,9 +1,12 @@
 //! The screen of a lab: the question, the learner's guess, the experiment and its explanation.
 
-use exercises::tr;
+use std::ops::ControlFlow::{Break, Continue};
+
+use exercises::{layout, tr};
 use kit_output::outln;
 
 use super::screen::{Input, Move, Step};
+use super::view::View;
 use crate::bench::Stopped;
 use crate::lab::{self, Effect};
 use crate::page::Page;
@@ -14,24 +17,28 @@ use crate::{LabArgs, StartShop, keyboard, options, words};
 pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartShop) -> anyhow::Result<Move> {
     let (lang, screen) = (step.progress.lang(), step.screen);
     let page = Page::read(number, lang);
-    step.begin();
-    outln!("{}\n{}", lab::question(&page), step.keys(&tr!(lang, "s skip", "s saltar")));
-    let mut guess = None;
-    while guess.is_none() {
-        match screen.ask(&lab::prompt(&page, lang)).await {
-            Input::Move(next) => return Ok(next),
-            Input::Text(answer) => guess = options::chosen(&answer, &page.guesses),
-            Input::Enter => {}
-        }
-        if guess.is_none() {
-            let advice = tr!(
-                lang,
-                "Type the letter of an answer, and press Enter.",
-                "Escribe la letra de una respuesta y pulsa Enter."
-            );
-            outln!("{advice}");
-        }
-    }
+    let view = || View {
+        body: layout::fit(lab::question(&page).trim_end()),
+        footer: step.keys(&tr!(lang, "s skip", "s saltar")),
+        prompt: lab::prompt(&page, lang),
+        ..step.view()
+    };
+    let advice = || {
+        tr!(
+            lang,
+            "Type the letter of an answer, and press Enter.",
+            "Escribe la letra de una respuesta y pulsa Enter."
+        )
+    };
+    let understand = |input| match input {
+        Input::Move(next) => Ok(Break(next)),
+        Input::Text(answer) => options::chosen(&answer, &page.guesses).map(Continue).ok_or_else(advice),
+        Input::Enter => Err(advice()),
+    };
+    let guess = match screen.ask(lang, view, understand).await {
+        Continue(guess) => Some(guess),
+        Break(next) => return Ok(next),
+    };
     outln!();
     let effect = lab::run(number, guess, &LabArgs::for_workshop(lang), start_shop, &screen.stop).await;
     let again = tr!(lang, "Enter try again · s skip", "Enter repetir · s saltar");
@@ -49,5 +56,5 @@ pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartSho
         }
     };
     keyboard::forget_enter().await;
-    Ok(screen.ask_for_move(&step.keys(&keys), at_enter, lang).await)
+    Ok(screen.ask_below(&step.keys(&keys), at_enter, lang).await)
 }

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `progress` | what the workshop remembers, and its form as text |
 //! | `folder` | chooses and locks the learner's folder, and stores the progress in it |
-//! | `screen` | what all screens share: the heading, the keys and the prompt |
+//! | `screen` | what all screens share: the keys, and the wait for one |
+//! | `view` | fits a screen into the terminal |
 //! | `welcome`, `path`, `lab`, `exercise`, `worksheet` | the screens |
 
 mod exercise;
@@ -15,6 +16,7 @@ mod lab;
 mod path;
 mod progress;
 mod screen;
+mod view;
 mod welcome;
 mod worksheet;
 
@@ -22,12 +24,13 @@ use std::io::{IsTerminal as _, stdin};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use exercises::plan::Part;
+use exercises::plan::{Part, workshop_command};
 use exercises::{Lang, Language, tr};
 use kit_output::{errln, outln};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::terminal::paragraph;
 use crate::{COULD_NOT_RUN, StartShop};
 use folder::Folder;
 use progress::{Plan, Progress};
@@ -95,7 +98,7 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
         "Your progress is saved. To continue, run this in the same folder:",
         "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:"
     );
-    outln!("\n{goodbye}\n  {program} workshop");
+    outln!("\n{}\n  {}", paragraph(&goodbye), workshop_command(&program));
     Ok(())
 }
 

@@ -2,34 +2,40 @@
 
 use console::style;
 use exercises::plan::Part;
-use exercises::tr;
+use exercises::{layout, tr};
 use kit_output::{errln, outln};
 
 use super::folder::PROGRESS_FILE;
 use super::progress::{Progress, name, part_named};
-use super::screen::{Input, Move, Screen, heading, keys, title, workshop_title};
+use super::screen::{Input, Move, Screen, title, workshop_title};
+use super::view::{View, heading, keys};
+
+const CURRENT: &str = "→";
+/// The columns of a row: before the title, for the title, and for the longest name.
+const COLUMNS: [usize; 3] = [8, 46, 15];
 
 /// Shows the path, and asks for the step to take.
 pub(super) async fn show(screen: &Screen, progress: &Progress) -> Move {
     let (lang, current, last) = (progress.lang(), progress.current(), progress.parts().len());
     let step = progress.step_of(current);
-    heading(&workshop_title(lang), &tally(progress));
-    outln!("{}", steps(progress));
-    let prompt = keys(&tr!(
-        lang,
-        "Enter start step {step} · 1-{last} another step · q quit",
-        "Enter empezar el paso {step} · 1-{last} otro paso · q salir"
-    ));
-    loop {
-        match screen.ask(&prompt).await {
-            Input::Move(next) => return next,
-            Input::Enter => return Move::To(current),
-            Input::Text(text) => match chosen(&text, progress) {
-                Some(part) => return Move::To(part),
-                None => outln!("{}", tr!(lang, "The list has no such step.", "La lista no tiene ese paso.")),
-            },
-        }
-    }
+    let view = || View {
+        heading: heading(&workshop_title(lang), &tally(progress)),
+        body: steps(progress).trim_end().to_owned(),
+        focus: CURRENT,
+        prompt: keys(&tr!(
+            lang,
+            "Enter start step {step} · 1-{last} another step · q quit",
+            "Enter empezar el paso {step} · 1-{last} otro paso · q salir"
+        )),
+        ..View::default()
+    };
+    let understand = |input| match input {
+        Input::Text(text) => chosen(&text, progress)
+            .map(Move::To)
+            .ok_or_else(|| tr!(lang, "The list has no such step.", "La lista no tiene ese paso.")),
+        input => input.into_move(Move::To(current), lang),
+    };
+    screen.ask(lang, view, understand).await
 }
 
 /// Prints the path for a script or a pipe.
@@ -41,7 +47,7 @@ pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
         "The workshop needs a terminal. Without one, run the next step yourself:",
         "El taller necesita una terminal. Sin ella, ejecuta tú el siguiente paso:"
     );
-    outln!("{} ({})\n\n{}\n{advice}\n  {next}", workshop_title(lang), tally(progress), steps(progress));
+    outln!("{} ({})\n\n{}\n{advice}\n  {next}", workshop_title(lang), tally(progress)[0], steps(progress));
     if is_damaged {
         let note = tr!(
             lang,
@@ -59,23 +65,31 @@ fn chosen(text: &str, progress: &Progress) -> Option<Part> {
     progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)) || named == Some(part))
 }
 
-fn tally(progress: &Progress) -> String {
+/// Returns a long and a short form.
+fn tally(progress: &Progress) -> [String; 2] {
     let all = progress.parts().iter().filter(|part| **part != Part::Worksheet).count();
     let done = all - progress.open().count();
-    tr!(
+    let long = tr!(
         progress.lang(),
         "{done} of {all} labs and exercises done",
         "{done} de {all} laboratorios y ejercicios hechos"
-    )
+    );
+    [long, tr!(progress.lang(), "{done} of {all} done", "{done} de {all} hechos")]
 }
 
 fn steps(progress: &Progress) -> String {
     let line = |&part: &Part| {
         let (lang, step) = (progress.lang(), progress.step_of(part));
         let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
-        let text = format!("{step:>2}  {:<46}{}", title(part, lang), name(part, lang));
+        let (title, name) = (title(part, lang), name(part, lang));
+        // In a narrow terminal, the names end at its right edge.
+        let room = match layout::width() {
+            width if width < COLUMNS.iter().sum() => width.saturating_sub(COLUMNS[0] + name.len()),
+            _ => COLUMNS[1],
+        };
+        let text = format!("{step:>2}  {:<room$}{name}", title + " ");
         if part == progress.current() {
-            format!("{} {tick} {}\n", style("→").cyan().bold(), style(text).cyan().bold())
+            format!("{} {tick} {}\n", style(CURRENT).cyan().bold(), style(text).cyan().bold())
         } else {
             format!("  {tick} {text}\n")
         }

@@ -1,16 +1,18 @@
-//! What the screens of the workshop share: the heading, the keys and the prompt. They are made for 80 columns and 24 lines.
+//! What the screens of the workshop share: the keys, the wait for one, and the step that is shown.
 
 use console::style;
 use exercises::plan::Part;
 use exercises::{Lang, Task, tr};
 use kit_output::{out, outln};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::folder::Folder;
 use super::progress::{Progress, name};
+use super::view::{View, heading, keys, prompt};
 use crate::keyboard;
 use crate::page::Page;
-use crate::terminal::WIDTH;
+use crate::terminal::paragraph;
 
 /// Where the learner wants to go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +34,15 @@ pub(super) enum Input {
 }
 
 impl Input {
+    /// Understands the line on a screen that has no keys of its own.
+    pub(super) fn into_move(self, at_enter: Move, lang: Lang) -> Result<Move, String> {
+        match self {
+            Self::Move(next) => Ok(next),
+            Self::Enter => Ok(at_enter),
+            Self::Text(_) => Err(explain_keys(lang)),
+        }
+    }
+
     /// The keys of both languages always work. None is a letter from A to F, which are the guesses of a lab.
     fn parse(line: String) -> Self {
         match line.as_str() {
@@ -61,19 +72,53 @@ impl Screen {
         line.map_or(Input::Move(Move::Quit), Input::parse)
     }
 
-    pub(super) async fn ask(&self, prompt: &str) -> Input {
-        out!("{prompt} {} ", style(">").cyan().bold());
-        self.input().await
+    /// Shows a view until `understand` accepts a line. Its error is the advice that the learner then sees.
+    pub(super) async fn ask<T>(
+        &self,
+        lang: Lang,
+        view: impl Fn() -> View,
+        understand: impl Fn(Input) -> Result<T, String>,
+    ) -> T {
+        let (mut turns, mut advice) = (0, None);
+        loop {
+            let (resized, mut view) = (resized(), view());
+            if let Some(advice) = advice.take() {
+                view.prompt = format!("{}\n{}", style(advice).yellow(), view.prompt);
+            }
+            view.draw(turns, lang);
+            let input = tokio::select! {
+                input = self.input() => input,
+                () = resized => continue,
+            };
+            match input {
+                Input::Text(text) if ["m", "more", "más", "mas"].contains(&text.as_str()) => turns += 1,
+                input => match understand(input) {
+                    Ok(answer) => return answer,
+                    Err(text) => advice = Some(text),
+                },
+            }
+        }
     }
 
-    /// Asks until the learner leaves the screen.
-    pub(super) async fn ask_for_move(&self, prompt: &str, at_enter: Move, lang: Lang) -> Move {
+    /// Asks below the text that is on the screen, until the learner leaves it.
+    pub(super) async fn ask_below(&self, keys: &str, at_enter: Move, lang: Lang) -> Move {
         loop {
-            match self.ask(prompt).await {
-                Input::Move(next) => return next,
-                Input::Enter => return at_enter,
-                Input::Text(_) => explain_keys(lang),
+            out!("{}", prompt(keys));
+            match self.input().await.into_move(at_enter, lang) {
+                Ok(next) => return next,
+                Err(advice) => outln!("{advice}"),
             }
+        }
+    }
+}
+
+/// Returns a future that ends if the size of the terminal changes after this call.
+pub(super) fn resized() -> impl Future<Output = ()> {
+    let changes = signal(SignalKind::window_change());
+    async {
+        match changes {
+            Ok(mut changes) => changes.recv().await.unwrap_or_default(),
+            Err(_) => std::future::pending().await,
         }
     }
 }
@@ -87,12 +132,13 @@ pub(super) struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// Clears the screen, and prints the heading.
-    pub(super) fn begin(&self) {
+    /// Returns a view that has only the heading of this step.
+    pub(super) fn view(&self) -> View {
         let (lang, steps) = (self.progress.lang(), self.progress.parts().len());
         let (step, name) = (self.progress.step_of(self.part), name(self.part, lang));
         let place = tr!(lang, "{name} · step {step} of {steps}", "{name} · paso {step} de {steps}");
-        heading(&title(self.part, lang), &place);
+        let notes = [place, format!("{name} · {step}/{steps}"), name];
+        View { heading: heading(&title(self.part, lang), &notes), ..View::default() }
     }
 
     /// Saves that this step is done, and that the learner continues after it.
@@ -115,7 +161,7 @@ impl Step<'_> {
         let lang = self.progress.lang();
         let (name, title) = (name(self.progress.at, lang), title(self.progress.at, lang));
         let done = style(tr!(lang, "✓ Done.", "✓ Hecho.")).green().bold();
-        tr!(lang, "{done} Next: {title} ({name})", "{done} Sigue: {title} ({name})")
+        paragraph(&tr!(lang, "{done} Next: {title} ({name})", "{done} Sigue: {title} ({name})"))
     }
 
     /// Returns the keys of this step, and those that all steps have.
@@ -128,30 +174,13 @@ impl Step<'_> {
     }
 }
 
-/// Highlights the keys in a text such as `h hint · q quit`.
-pub(super) fn keys(text: &str) -> String {
-    let keys = text.split(" · ").filter_map(|key| key.split_once(' '));
-    keys.map(|(key, effect)| format!("[{}] {effect}", style(key).cyan().bold()))
-        .collect::<Vec<_>>()
-        .join("  ")
-}
-
 /// Answers a line that means nothing on this screen.
-pub(super) fn explain_keys(lang: Lang) {
-    let advice = tr!(
+pub(super) fn explain_keys(lang: Lang) -> String {
+    tr!(
         lang,
         "Type one of the keys in brackets, and press Enter.",
         "Escribe una de las teclas entre corchetes y pulsa Enter."
-    );
-    outln!("{advice}");
-}
-
-/// Clears the screen, and prints a title with a note at the right.
-pub(super) fn heading(title: &str, note: &str) {
-    let can_clear = std::env::var("TERM").is_ok_and(|terminal| terminal != "dumb");
-    out!("{}", if can_clear { "\x1b[H\x1b[2J" } else { "\n" });
-    let room = WIDTH.saturating_sub(title.chars().count() + 1);
-    outln!("{} {note:>room$}\n{}", style(title).bold(), style("─".repeat(WIDTH)).dim());
+    )
 }
 
 pub(super) fn title(part: Part, lang: Lang) -> String {

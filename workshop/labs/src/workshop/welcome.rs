@@ -1,12 +1,12 @@
 //! The screens before the path: the question for the programming language, and the note about a damaged progress file.
 
 use clap::ValueEnum as _;
-use exercises::{Lang, Language, tr};
-use kit_output::outln;
+use exercises::{Lang, Language, layout, plan, tr};
 
 use super::folder::{DAMAGED_FILE, Folder, PROGRESS_FILE};
 use super::progress::Progress;
-use super::screen::{Input, Move, Screen, heading, keys, workshop_title};
+use super::screen::{Input, Move, Screen, workshop_title};
+use super::view::{View, heading, keys};
 use crate::options;
 use crate::terminal::paragraph;
 
@@ -15,45 +15,44 @@ const LANGUAGES: [(Language, &str); 3] =
 
 /// Returns the learner's programming language, and asks for it the first time. Returns `None` if the learner quits.
 pub(super) async fn language(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
-    if progress.language.is_none() {
-        greet(folder, progress.lang());
-    }
-    while progress.language.is_none() {
-        let prompt =
-            tr!(progress.lang(), "Type A, B or C, and press Enter", "Escribe A, B o C y pulsa Enter");
-        let answer = match screen.ask(&prompt).await {
+    // The container has no Rust, and the learner cannot install it there.
+    let offered = if plan::is_in_compose() { &LANGUAGES[..2] } else { &LANGUAGES[..] };
+    let names: Vec<_> = offered.iter().map(|(_, name)| *name).collect();
+    while !offered.iter().any(|(language, _)| progress.language == Some(*language)) {
+        let lang = progress.lang();
+        let answer = match screen.ask(lang, || greeting(folder, offered, lang), Ok).await {
             Input::Move(Move::Quit) => return None,
             Input::Move(_) | Input::Enter => continue,
             Input::Text(answer) => answer,
         };
-        if let Ok(lang) = Lang::from_str(&answer, true) {
-            progress.lang = Some(lang);
-            greet(folder, lang);
-        }
-        progress.language = match options::chosen(&answer, &LANGUAGES.map(|(_, name)| name)) {
-            Some(number) => Some(LANGUAGES[number - 1].0),
+        progress.lang = Lang::from_str(&answer, true).ok().or(progress.lang);
+        progress.language = match options::chosen(&answer, &names) {
+            Some(number) => Some(offered[number - 1].0),
             None => Language::from_str(&answer, true).ok(),
         };
     }
     progress.language
 }
 
-fn greet(folder: &Folder, lang: Lang) {
-    heading(&workshop_title(lang), "");
+fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
+    let opening = tr!(
+        lang,
+        "Two buyers click \"buy\" on the last ticket at the same moment. Who gets it, and who pays?",
+        "Dos personas compran el último boleto al mismo tiempo. ¿Quién se lo lleva, y quién paga?"
+    );
+    let (gap, folder) = (if layout::is_low() { "\n" } else { "\n\n" }, folder.path.display());
     let introduction = tr!(
         lang,
-        "Two buyers click \"buy\" on the last ticket at the same moment. Who gets it, and who pays?\n\n\
-         In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same error \
-         in a short program, and a judge tests it each time you save.\n\n\
+        "In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same error \
+         in a short program, and a judge tests it each time you save.{gap}\
          You can quit at any time, and continue later. Your files will be in:",
-        "Dos personas compran el último boleto al mismo tiempo. ¿Quién se lo lleva, y quién paga?\n\n\
-         En un laboratorio adivinas qué hará una tienda de boletos, y luego lo ves. En un ejercicio corriges el mismo \
-         error en un programa corto, y un juez lo prueba cada vez que guardas.\n\n\
+        "En un laboratorio adivinas qué hará una tienda de boletos, y luego lo ves. En un ejercicio corriges el mismo \
+         error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}\
          Puedes salir cuando quieras y continuar después. Tus archivos estarán en:"
     );
     let question =
         tr!(lang, "In which language do you want to write?", "¿En qué lenguaje quieres programar?");
-    let names = LANGUAGES.map(|(language, name)| match language.runner() {
+    let names = offered.iter().map(|&(language, name)| match language.runner() {
         runner if is_installed(runner) => name.to_owned(),
         runner => tr!(
             lang,
@@ -61,9 +60,21 @@ fn greet(folder: &Folder, lang: Lang) {
             "{name} (necesita {runner}, que no se encontró)"
         ),
     });
-    outln!("{}\n  {}\n", paragraph(&introduction), folder.path.display());
-    outln!("{question}\n\n{}", options::list(&names));
-    outln!("{}", keys(&tr!(lang, "es en español · q quit", "en in English · q salir")));
+    let list = options::list(&names.collect::<Vec<_>>());
+    let keys = keys(&tr!(lang, "es en español · q quit", "en in English · q salir"));
+    let (first, last) = if offered.len() == 2 { ("A", "B") } else { ("A, B", "C") };
+    let introduction = if layout::is_low() { introduction } else { format!("{opening}{gap}{introduction}") };
+    View {
+        heading: heading(&workshop_title(lang), &[]),
+        body: format!("{}\n  {folder}", paragraph(&introduction)),
+        footer: [&question, list.trim_end(), &keys].join(gap),
+        prompt: tr!(
+            lang,
+            "Type {first} or {last}, and press Enter",
+            "Escribe {first} o {last} y pulsa Enter"
+        ),
+        ..View::default()
+    }
 }
 
 pub(super) fn is_installed(program: &str) -> bool {
@@ -75,7 +86,6 @@ pub(super) fn is_installed(program: &str) -> bool {
 pub(super) async fn repair(screen: &Screen, folder: &Folder, progress: &Progress) -> anyhow::Result<Move> {
     let lang = progress.lang();
     folder.repair(progress)?;
-    heading(&workshop_title(lang), "");
     let note = tr!(
         lang,
         "{PROGRESS_FILE} was damaged, so some ticks may be missing. Your code is unchanged. When you open an exercise \
@@ -83,7 +93,11 @@ pub(super) async fn repair(screen: &Screen, folder: &Folder, progress: &Progress
         "{PROGRESS_FILE} estaba dañado, así que pueden faltar algunas marcas. Tu código sigue igual. Cuando abras un \
          ejercicio que ya resolviste, recuperará su marca.\n\nEl archivo anterior es ahora {DAMAGED_FILE}."
     );
-    outln!("{}\n", paragraph(&note));
-    let prompt = keys(&tr!(lang, "Enter continue · q quit", "Enter continuar · q salir"));
-    Ok(screen.ask_for_move(&prompt, Move::Path, lang).await)
+    let view = || View {
+        heading: heading(&workshop_title(lang), &[]),
+        body: paragraph(&note),
+        prompt: keys(&tr!(lang, "Enter continue · q quit", "Enter continuar · q salir")),
+        ..View::default()
+    };
+    Ok(screen.ask(lang, view, |input| input.into_move(Move::Path, lang)).await)
 }

@@ -1,9 +1,9 @@
 //! The last screen: it writes the worksheet into the learner's folder, and leads back to the steps that were skipped.
 
 use exercises::tr;
-use kit_output::outln;
 
 use super::screen::{Move, Step};
+use super::view::View;
 use crate::page;
 use crate::terminal::paragraph;
 
@@ -42,7 +42,7 @@ pub(super) async fn show(step: Step<'_>) -> anyhow::Result<Move> {
             Move::Quit,
         ),
     };
-    step.begin();
-    outln!("{}\n\n{summary}", paragraph(&task));
-    Ok(step.screen.ask_for_move(&step.keys(&keys), at_enter, lang).await)
+    let view =
+        || View { body: paragraph(&task), footer: summary.clone(), prompt: step.keys(&keys), ..step.view() };
+    Ok(step.screen.ask(lang, view, |input| input.into_move(at_enter, lang)).await)
 }

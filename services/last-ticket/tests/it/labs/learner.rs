@@ -13,6 +13,10 @@ pub(super) const SOON: Duration = Duration::from_secs(180);
 const CLEAR: &str = "\x1b[H\x1b[2J";
 /// Connects its pipes with a pseudo-terminal, in which it runs its arguments.
 const TERMINAL: &str = "import pty, sys; status = pty.spawn(sys.argv[1:]); sys.exit(status >> 8 or status)";
+/// Gives its terminal the rows and columns of its first two arguments, and runs the others.
+const SIZED: &str = "import fcntl, os, struct, sys, termios; \
+    fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack('4H', *map(int, sys.argv[1:3]), 0, 0)); \
+    os.execv(sys.argv[3], sys.argv[3:])";
 
 /// Returns a folder that is empty but for `.bin/python3`. Skips the test if Python is missing.
 ///
@@ -36,17 +40,30 @@ pub(super) fn folder() -> Option<TempDir> {
 /// Dropping it closes the terminal.
 pub(super) struct Learner {
     terminal: Child,
+    columns: usize,
+    rows: usize,
     unread: Vec<u8>,
 }
 
 impl Learner {
     pub(super) fn starts(folder: &Path, locale: &str, flags: &[&str]) -> Self {
+        Self::starts_in((80, 24), folder, &[("LANG", locale)], flags)
+    }
+
+    pub(super) fn starts_in(
+        (columns, rows): (usize, usize),
+        folder: &Path,
+        variables: &[(&str, &str)],
+        flags: &[&str],
+    ) -> Self {
         let mut command = Command::new(folder.join(".bin/python3"));
-        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_last-ticket"), "workshop"]).args(flags);
+        command.args(["-c", TERMINAL, "python3", "-c", SIZED, &rows.to_string(), &columns.to_string()]);
+        command.args([env!("CARGO_BIN_EXE_last-ticket"), "workshop"]).args(flags);
         command.current_dir(folder).env_clear().env("PATH", folder.join(".bin"));
-        command.envs([("LANG", locale), ("TERM", "xterm"), ("NO_COLOR", "1"), ("EXERCISE_TIMEOUT", "1h")]);
+        command.envs(variables.iter().copied());
+        command.envs([("TERM", "xterm"), ("NO_COLOR", "1"), ("EXERCISE_TIMEOUT", "1h")]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        Self { terminal: command.spawn().unwrap(), unread: Vec::new() }
+        Self { terminal: command.spawn().unwrap(), columns, rows, unread: Vec::new() }
     }
 
     pub(super) async fn types(&mut self, keys: &str) {
@@ -68,14 +85,16 @@ impl Learner {
         }
     }
 
-    /// Types a line, and checks that the answer has this text and fits a terminal of 80 columns and 24 lines.
+    /// Types a line, and checks that the answer has this text and fits the terminal.
     pub(super) async fn enters(&mut self, line: &str, text: &str) -> String {
         self.types(&format!("{line}\n")).await;
         let screen = self.sees("").await;
         // The spinner erases its line, and writes it again.
         let mut lines = screen.lines().map(|line| line.rsplit("\x1b[2K").next().unwrap());
         assert!(screen.contains(text), "expected {text:?}:\n{screen}");
-        assert!(screen.trim().lines().count() <= 24 && lines.all(|it| it.chars().count() <= 80), "{screen}");
+        let answer = screen.strip_prefix(&format!("{line}\n")).unwrap_or(&screen);
+        assert!(answer.trim().lines().count() <= self.rows, "{screen}");
+        assert!(lines.all(|line| line.chars().count() <= self.columns), "{screen}");
         screen
     }
 

@@ -2,6 +2,7 @@
 
 mod by_hand;
 mod learner;
+mod panel;
 mod stopped;
 mod workshop;
 

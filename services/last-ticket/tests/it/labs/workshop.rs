@@ -14,7 +14,7 @@ const END_OF_INPUT: &str = "\x04";
 const ENDLESS: &str =
     "import os, time\nopen('pids', 'a').write(f'{os.getpid()} ')\nwhile True: time.sleep(1)";
 
-fn read(folder: &Path, file: &str) -> String {
+pub(super) fn read(folder: &Path, file: &str) -> String {
     fs::read_to_string(folder.join(file)).unwrap_or_default()
 }
 
@@ -23,7 +23,7 @@ fn of_the_workshop(file: &str) -> String {
 }
 
 /// Saves as many editors do: a new file takes the name of the old one.
-fn save(folder: &Path, file: &str, text: &str) {
+pub(super) fn save(folder: &Path, file: &str, text: &str) {
     fs::write(folder.join(".new"), text).unwrap();
     fs::rename(folder.join(".new"), folder.join(file)).unwrap();
 }
@@ -37,10 +37,10 @@ fn solve(folder: &Path, exercise: &str) {
 }
 
 /// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be no tick.
-async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
+pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
     let mut screen = learner.enters(guess, "").await;
     while !screen.ends_with("> ") {
-        screen = learner.enters("", "").await;
+        screen += &learner.enters("", "").await;
     }
     let is_seen = screen.contains("Your guess was") || screen.contains("certaste");
     assert!(is_seen || screen.contains("its effect") || screen.contains("su efecto"), "{screen}");

@@ -1,0 +1,98 @@
+//! The workshop in the panel of an editor, and in the container of Compose. [`Learner::enters`] checks that each screen fits.
+
+use std::fs::{self, File};
+
+use super::learner::{Learner, folder};
+use super::workshop::{read, save, take_lab};
+
+const PANEL: (usize, usize) = (60, 14);
+const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
+
+#[tokio::test]
+async fn each_question_verdict_and_hint_fits_a_panel() {
+    for (lang, not_yet, hint) in [("en", "not yet:", "Hint"), ("es", "todavía no:", "Pista")] {
+        let Some(folder) = folder() else { return };
+        let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang", lang]);
+        learner.sees("A. Python").await;
+        assert!(learner.enters("a", "→ ·  1").await.lines().nth(2).unwrap().contains("·  2"));
+        learner.enters("m", "· 20").await;
+        for lab in 1..=12 {
+            let question = learner.enters(&format!("lab {lab}"), "B. ").await;
+            assert!(!question.contains("[m]"), "{question}");
+            learner.enters("l", "→").await;
+        }
+        for exercise in if thorough::enabled!() { 1..=7 } else { 2..=2 } {
+            learner.enters(&format!("exercise {exercise}"), not_yet).await;
+            for step in 1..=3 {
+                assert!(learner.enters("h", &format!("{hint} {step}")).await.contains(not_yet));
+            }
+            learner.enters("m", &format!("{hint} 3")).await;
+            learner.types("!\n").await;
+            let solution = learner.sees("import shop").await;
+            let rows = solution.lines().map(|line| line.chars().count().div_ceil(PANEL.0).max(1));
+            assert!(rows.sum::<usize>() <= PANEL.1, "{solution}");
+            // The rest of a broken comment would be a syntax error in the learner's copy.
+            let comment = solution.lines().find(|line| line.starts_with("    #"));
+            assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
+            learner.enters("l", "→").await;
+        }
+        learner.enters("20", ".md").await;
+    }
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_long_lab_waits_before_its_text_leaves_a_panel() {
+    let Some(folder) = folder() else { return };
+    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang=es", "--language=py"]);
+    learner.sees("").await;
+    for lab in [1, 5] {
+        learner.enters(&format!("lab {lab}"), "").await;
+        take_lab(&mut learner, folder.path(), lab, "c").await;
+        learner.enters("l", "").await;
+    }
+}
+
+#[tokio::test]
+async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
+    let Some(folder) = folder() else { return };
+    let (file, new) = (folder.path().join("01-race.py"), folder.path().join(".new"));
+    fs::write(&file, "print('one')").unwrap();
+    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--language=py"]);
+    learner.sees("").await;
+    learner.enters("4", "| one").await;
+    learner.enters("h", "Hint 1 of 3").await;
+
+    fs::write(&new, "print('two')").unwrap();
+    File::open(&new).unwrap().set_modified(file.metadata().unwrap().modified().unwrap()).unwrap();
+    fs::rename(new, file).unwrap();
+    assert!(learner.sees("| two").await.contains("Hint 1 of 3"));
+    learner.enters("", "Hint 1 of 3").await;
+}
+
+#[tokio::test]
+async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
+    let Some(folder) = folder() else { return };
+    let folder = folder.path();
+    save(folder, "desktop.ini", "");
+    let mut learner = Learner::starts_in(PANEL, folder, &[IN_COMPOSE], &["--language=rust"]);
+    let greeting = learner.sees("Type A or B").await;
+    assert!(greeting.contains("\n  my-workshop\n") && !greeting.contains("Rust"), "{greeting}");
+    learner.enters("a", "").await;
+    learner.enters("4", "Edit my-workshop/01-race.py").await;
+    assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
+    learner.enters("l", "").await;
+    learner.enters("20", "my-workshop/my-service.md").await;
+    assert!(read(folder, "my-service.md").contains("\ndocker compose run --rm workshop loadtest race"));
+    learner.types("q\n").await;
+    assert!(learner.ends_with(0).await.ends_with("  docker compose run --rm workshop\r\n"));
+}
+
+#[thorough::only]
+#[test]
+fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
+    let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE]).output().unwrap();
+    let said = String::from_utf8_lossy(&run.stdout);
+    assert_eq!(said.matches("committed up to").count(), 2, "{run:?}");
+    assert!(!said.contains("http://") && !said.contains("null"), "{said}");
+}

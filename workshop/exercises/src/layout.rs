@@ -1,0 +1,97 @@
+//! Fits text and tables into the learner's terminal, which can be the small panel of an editor.
+//!
+//! The size is read at each call, because the learner can change it at any time.
+
+use comfy_table::{ContentArrangement, Table};
+use textwrap::core::display_width;
+use textwrap::{Options, WordSplitter};
+
+/// The columns of a paragraph in a wide terminal, or in a file.
+pub const TEXT_WIDTH: usize = 80;
+const USUAL_ROWS: usize = 24;
+/// The spaces after each column of a table. Those after the last one are not printed.
+const PADDING: u16 = 2;
+
+/// Returns the rows and the columns, if the output is a terminal that knows them.
+fn size() -> Option<(u16, u16)> {
+    console::Term::stdout().size_checked()
+}
+
+/// Returns the rows of the terminal.
+pub fn rows() -> usize {
+    size().map_or(USUAL_ROWS, |(rows, _)| rows.into())
+}
+
+/// Returns the columns of the terminal.
+pub fn columns() -> usize {
+    size().map_or(TEXT_WIDTH, |(_, columns)| columns.into())
+}
+
+/// Returns the columns of a paragraph.
+pub fn width() -> usize {
+    columns().min(TEXT_WIDTH)
+}
+
+/// Returns whether the terminal has no rows to spare for decoration.
+pub fn is_low() -> bool {
+    rows() < USUAL_ROWS
+}
+
+/// Breaks sentences into lines.
+pub fn paragraph(text: &str) -> String {
+    textwrap::fill(text, options(width()))
+}
+
+/// Breaks only the lines that are wider than the terminal. The rest of an indented line is indented further.
+pub fn fit(text: &str) -> String {
+    let fit_line = |line: &str| {
+        if display_width(line) <= columns() {
+            return line.to_owned();
+        }
+        let spaces = line.len() - line.trim_start_matches(' ').len();
+        let indent = " ".repeat(if spaces == 0 { 0 } else { (spaces + 3).min(columns() / 2) });
+        textwrap::fill(line, options(columns()).subsequent_indent(&indent))
+    };
+    text.replace('\t', "    ").split('\n').map(fit_line).collect::<Vec<_>>().join("\n")
+}
+
+/// Formats a table. If it is wider than the terminal, its longest cells get several lines.
+pub fn table(table: &mut Table) -> String {
+    let whole = table.trim_fmt();
+    let Some((_, columns)) = size().filter(|_| !has_room_for(&whole)) else { return whole };
+    table
+        .set_content_arrangement(ContentArrangement::Dynamic)
+        .set_width(columns.saturating_add(PADDING))
+        .trim_fmt()
+}
+
+/// Formats the steps of two buyers. Each row has a number and a cell for each buyer, and the first row has their names.
+///
+/// A step fills only one of its two cells. So in a narrow terminal, the second column can begin inside the first.
+pub fn steps(rows: &[Vec<String>]) -> String {
+    let widest =
+        |column: usize| rows.iter().flat_map(|row| row[column].lines()).map(display_width).max().unwrap_or(0);
+    let gap = usize::from(PADDING);
+    let numbers = widest(0) + gap;
+    let room = size().map_or(usize::MAX, |_| columns().saturating_sub(numbers + widest(2)));
+    let first = (widest(1) + gap).min(room).max(display_width(&rows[0][1]) + gap);
+    let mut lines = Vec::new();
+    for row in rows {
+        for at in 0..row[1].lines().count().max(row[2].lines().count()) {
+            let [number, left, right] =
+                [0, 1, 2].map(|column| row[column].lines().nth(at).unwrap_or_default());
+            lines.push(format!("{number:numbers$}{left:first$}{right}").trim_end().to_owned());
+        }
+    }
+    lines.join("\n")
+}
+
+/// Returns whether the terminal is wide enough for each line. A file or a pipe always is.
+pub fn has_room_for(text: &str) -> bool {
+    size().is_none_or(|(_, columns)| text.lines().all(|line| display_width(line) <= columns.into()))
+}
+
+fn options<'a>(width: usize) -> Options<'a> {
+    // The name of a file or a flag stays in one line.
+    Options::new(width).word_splitter(WordSplitter::NoHyphenation)
+}

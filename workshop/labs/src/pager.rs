@@ -1,0 +1,98 @@
+//! [`Pager`]: prints the results of a lab as they come, and waits for the Enter key between them.
+//!
+//! In the workshop, it also waits before new text would push unread text off the screen.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use anyhow::bail;
+use exercises::Lang;
+use exercises::layout::{self, fit, paragraph};
+use kit_output::outln;
+
+use crate::bench::Stopped;
+use crate::words::{self, Word};
+use crate::{LabArgs, keyboard};
+
+pub(crate) struct Pager {
+    lang: Lang,
+    is_interactive: bool,
+    is_in_workshop: bool,
+    /// The rows that were printed since the learner last pressed Enter.
+    unread: AtomicUsize,
+}
+
+impl Pager {
+    pub(crate) fn new(args: &LabArgs) -> Self {
+        let (lang, is_interactive, is_in_workshop) = (args.lang, args.is_interactive(), args.is_in_workshop);
+        Self { lang, is_interactive, is_in_workshop, unread: AtomicUsize::new(0) }
+    }
+
+    /// Prints a line or two, and never waits.
+    pub(crate) fn note(&self, text: &str) {
+        outln!("{}", if self.is_in_workshop { fit(text) } else { text.to_owned() });
+        self.unread.fetch_add(height(text), Relaxed);
+    }
+
+    /// Prints each paragraph or table of a text after an empty line.
+    pub(crate) async fn print(&self, text: &str) -> anyhow::Result<()> {
+        for part in text.split("\n\n") {
+            self.print_above(part, height(&self.prompt(words::MORE))).await?;
+        }
+        Ok(())
+    }
+
+    /// Prints a paragraph that must still be visible when this many rows have followed it.
+    pub(crate) async fn print_above(&self, text: &str, rows: usize) -> anyhow::Result<()> {
+        self.make_room(1 + height(text) + rows).await?;
+        if self.unread.load(Relaxed) == 0 {
+            outln!(); // at the top, the empty line may leave the screen
+        } else {
+            self.note("");
+        }
+        for line in text.lines() {
+            self.make_room(height(line) + height(&self.prompt(words::MORE))).await?;
+            self.note(line);
+        }
+        Ok(())
+    }
+
+    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the workshop.
+    pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
+        self.make_room(height(&self.prompt(prompt))).await?;
+        self.wait(prompt).await
+    }
+
+    /// In the workshop, waits until the learner has read what is on the screen.
+    pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
+        if self.is_in_workshop && self.unread.load(Relaxed) > 0 {
+            keyboard::forget_enter().await;
+            self.wait(words::MORE).await?;
+        }
+        Ok(())
+    }
+
+    async fn make_room(&self, rows: usize) -> anyhow::Result<()> {
+        if self.unread.load(Relaxed) + rows > layout::rows() { self.let_read().await } else { Ok(()) }
+    }
+
+    async fn wait(&self, prompt: Word) -> anyhow::Result<()> {
+        if self.is_interactive {
+            let line = keyboard::ask(&self.prompt(prompt)).await;
+            if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
+                bail!(Stopped(self.lang));
+            }
+            self.unread.store(0, Relaxed);
+        }
+        Ok(())
+    }
+
+    fn prompt(&self, prompt: Word) -> String {
+        let gap = if layout::is_low() { "" } else { "\n" };
+        format!("{gap}{}", console::style(paragraph(prompt[self.lang as usize])).cyan())
+    }
+}
+
+/// Returns the rows that a text takes in the terminal.
+pub(crate) fn height(text: &str) -> usize {
+    fit(text).split('\n').count()
+}

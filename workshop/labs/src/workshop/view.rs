@@ -1,0 +1,129 @@
+//! [`View`]: the content of one screen, and how it fits a terminal of 60 columns and 14 rows, or a larger one.
+//!
+//! The heading, the footer and the prompt are always visible. A body that is too long for the rows between them is
+//! divided into pages, and the key `m` shows the next one.
+
+use console::style;
+use exercises::layout::{self, fit};
+use exercises::{Lang, tr};
+use kit_output::out;
+use textwrap::core::display_width;
+
+use crate::pager::height;
+
+/// A terminal that leaves fewer rows for the body scrolls.
+const BODY_ROWS_MIN: usize = 4;
+/// The columns after the keys: ` > `, and the key that the learner types.
+const ANSWER_COLUMNS: usize = 4;
+
+#[derive(Default)]
+pub(super) struct View {
+    pub(super) heading: String,
+    /// Its long lines are left to the terminal, so that code still runs after the learner has copied it.
+    pub(super) body: String,
+    /// The page that has this text is shown first.
+    pub(super) focus: &'static str,
+    pub(super) footer: String,
+    /// Empty if the screen does not wait for the learner.
+    pub(super) prompt: String,
+}
+
+impl View {
+    /// Returns whether the body needs one page only.
+    pub(super) fn fits(&self) -> bool {
+        rows_of(self.body.lines()) <= self.room()
+    }
+
+    /// Clears the screen, and shows the page that the learner reaches with this many turns.
+    pub(super) fn draw(&self, turns: usize, lang: Lang) {
+        let mut body = if self.fits() { self.body.clone() } else { self.page(turns, lang) };
+        if rows_of(body.lines()) < self.room() {
+            body.push('\n');
+        }
+        let can_clear = std::env::var("TERM").is_ok_and(|terminal| terminal != "dumb");
+        let clear = if can_clear { "\x1b[H\x1b[2J" } else { "\n" };
+        out!("{clear}{}\n{body}\n{}", fit(&self.heading), fit(&self.bottom()));
+    }
+
+    fn page(&self, turns: usize, lang: Lang) -> String {
+        let pages = pages(&self.body, self.room() - 1);
+        let first = pages.iter().position(|page| page.contains(self.focus)).unwrap_or_default();
+        let (number, all) = ((first + turns) % pages.len() + 1, pages.len());
+        let more = tr!(lang, "m more (page {number} of {all})", "m más (página {number} de {all})");
+        format!("{}\n… {}", pages[number - 1], keys(&more))
+    }
+
+    fn bottom(&self) -> String {
+        let footer: String = self.footer.lines().flat_map(|line| [line, "\n"]).collect();
+        if self.prompt.is_empty() { footer } else { footer + &prompt(&self.prompt) }
+    }
+
+    fn room(&self) -> usize {
+        layout::rows().saturating_sub(height(&self.heading) + height(&self.bottom())).max(BODY_ROWS_MIN)
+    }
+}
+
+/// Divides a text into pages of at most this many rows. A page that is half full does not begin a paragraph that it cannot end.
+fn pages(text: &str, rows: usize) -> Vec<String> {
+    let mut pages: Vec<Vec<&str>> = Vec::new();
+    for paragraph in text.split("\n\n") {
+        let mut lines: Vec<_> = paragraph.lines().collect();
+        let continues =
+            |page: &mut Vec<&str>| rows_of(&*page) + rows_of(&lines) < rows || rows_of(&*page) < rows / 2;
+        if let Some(page) = pages.pop_if(continues) {
+            lines = [page, vec![""], lines].concat();
+        }
+        while !lines.is_empty() {
+            let fitting = (1..=lines.len()).take_while(|&count| rows_of(&lines[..count]) <= rows).last();
+            pages.push(lines.drain(..fitting.unwrap_or(1)).collect());
+        }
+    }
+    pages.iter().map(|page| page.join("\n")).collect()
+}
+
+/// Returns the rows of these lines, if the terminal breaks the long ones.
+fn rows_of(lines: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
+    let columns = layout::columns();
+    lines.into_iter().map(|line| display_width(line.as_ref()).div_ceil(columns).max(1)).sum()
+}
+
+/// Returns a title with a note at the right: the first of these notes that has room.
+pub(super) fn heading(title: &str, notes: &[String]) -> String {
+    let room = layout::width().saturating_sub(display_width(title) + 1);
+    let note = notes.iter().find(|note| display_width(note) < room).map_or("", String::as_str);
+    if layout::is_low() {
+        style(format!("{title} {note:>room$}")).bold().underlined().to_string()
+    } else {
+        format!("{} {note:>room$}\n{}", style(title).bold(), style("─".repeat(layout::width())).dim())
+    }
+}
+
+/// Highlights the keys in a text such as `h hint · q quit`. A line never ends between a key and its effect.
+pub(super) fn keys(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for (key, effect) in text.split(" · ").filter_map(|key| key.split_once(' ')) {
+        let key = format!("[{}] {effect}", style(key).cyan().bold());
+        match lines.last_mut() {
+            Some(line) if display_width(&format!("{line}  {key}")) + ANSWER_COLUMNS <= layout::columns() => {
+                line.extend(["  ", &key]);
+            }
+            _ => lines.push(key),
+        }
+    }
+    lines.join("\n")
+}
+
+pub(super) fn prompt(text: &str) -> String {
+    format!("{text} {} ", style(">").cyan().bold())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_lose_no_line_and_keep_short_paragraphs_whole() {
+        assert_eq!(pages("a\n\nb\nc\n\nd\ne\nf\ng\n\nh", 3), ["a", "b\nc", "d\ne\nf", "g\n\nh"]);
+        assert_eq!(pages("a\n\nb\nc\nd", 4), ["a\n\nb\nc", "d"]);
+    }
+}
