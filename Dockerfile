@@ -31,6 +31,11 @@ RUN mkdir /out \
       install -s -m 755 "${PROGRAMS:-target/$PROFILE}/$program" /out/ || exit 1; \
     done
 
+# A second image, for `docker compose run --rm workshop`. docker/ready/Dockerfile has the same stage.
+FROM debian:trixie-slim AS workshop
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 && rm -rf /var/lib/apt/lists/*
+COPY --from=build /out/ /usr/local/bin/
+
 # The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox and setpriv for the
 # shell commands of docker-compose.yml.
 FROM debian:trixie-slim AS files

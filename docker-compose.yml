@@ -6,6 +6,7 @@
 #   PHONES_IP=192.168.1.23 docker compose up     lets phones in; use the address of this machine in their network
 #   LAST_TICKET_IMAGE=NAME docker compose up     uses an image that you have made, and compiles nothing
 #   docker compose run --rm loadtest compare     writes its report to ./loadtest-report; --quick is enough for a first look
+#   docker compose run --rm workshop             the workshop; your files are in ./my-workshop
 #   docker compose kill billing-1                stops an instance and its member; the others continue
 #   docker compose --profile "*" down -v         deletes everything, data included
 #
@@ -69,7 +70,7 @@ services:
   secrets:
     <<: *program
     restart: "no"
-    build:
+    build: &build
       context: .${LAST_TICKET_IMAGE:+/docker/ready}
       args:
         IMAGE: *image
@@ -249,7 +250,8 @@ services:
     depends_on: [checkout-1, checkout-2, inventory-1, inventory-2, billing-1, billing-2]
     environment:
       LISTEN: 0.0.0.0:8080
-      PUBLIC_URL: http://${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}
+      PUBLIC_URL: ${PUBLIC_URL:-http://${PHONES_IP:-127.0.0.1}:${FRONT_DOOR_PORT:-8080}}
+      LOCAL_URL: http://127.0.0.1:${FRONT_DOOR_PORT:-8080} # for the presenter's link and the curl line
       ALLOWED_HOSTS: boxoffice,${ALLOWED_HOSTS:-localhost} # the name by which the load test calls it, and your own
       CHECKOUT_URLS: http://checkout-1:8101,http://checkout-2:8101
       INVENTORY_URLS: http://inventory-1:8201,http://inventory-2:8201
@@ -303,8 +305,8 @@ services:
     restart: unless-stopped
     attach: false
     volumes:
-      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - ./docker/prometheus-rules.yml:/etc/prometheus/prometheus-rules.yml:ro
+      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro,z # with SELinux, `z` lets containers use the file
+      - ./docker/prometheus-rules.yml:/etc/prometheus/prometheus-rules.yml:ro,z
     ports:
       - "127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"
     healthcheck:
@@ -332,8 +334,44 @@ services:
       BASE_URL: http://boxoffice:8080 # for k6 scripts
       LOADTEST_OUT: /report
     volumes:
-      - ${REPORT_DIR:-./loadtest-report}:/report
+      - ${REPORT_DIR:-./loadtest-report}:/report:z
       - secrets:/secrets:ro
+
+  # Not started or built by `up`. It needs no other container, because each lab starts its own shop.
+  workshop:
+    image: last-ticket-workshop:local
+    pull_policy: never
+    build:
+      <<: *build
+      target: workshop
+    profiles: [workshop]
+    init: true
+    working_dir: /my-workshop
+    environment:
+      WORKSHOP_IN_COMPOSE: "true" # the workshop then prints the commands and paths of the host
+      HOME: /tmp
+      LANG:
+      LAB_LANG:
+      NO_COLOR:
+    extra_hosts: ["host.docker.internal:host-gateway"] # the worksheet tests a service on the host
+    ulimits:
+      core: 0 # lab 10 crashes a process, which must leave no dump among the learner's files
+    volumes:
+      - ./my-workshop:/my-workshop:z
+      - ./docker-compose.yml:/file-of-the-learner:ro,z
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        # Docker creates a missing folder for root. Docker Desktop may refuse the change, and does not need it.
+        if [ "$$(stat -c %u .)" = 0 ] && [ -z "$$(ls -A)" ]; then chown -f --reference /file-of-the-learner . || true; fi
+        case $${1:--} in
+          -*) set -- last-ticket workshop "$$@" ;;
+          lab | exercise | workshop) set -- last-ticket "$$@" ;;
+        esac
+        # Runs as the owner of the folder. With rootless Docker, that is root here and the learner outside.
+        exec setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --clear-groups "$$@"
+      - workshop
 
 volumes:
   secrets:
