@@ -15,6 +15,10 @@ use std::net::IpAddr;
 
 use crate::problem::{self, Problem};
 
+/// It has no address to paste, because a proxy may hide the scheme and the port that the browser uses.
+const PUBLIC_URL_ADVICE: &str = "If you came through your own tunnel or proxy, restart the server with --public-url and the address \
+    that guests open, as in --public-url https://talk.example. Under Docker Compose, put it into the variable PUBLIC_URL.";
+
 /// The host names by which clients may call a service.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Hosts {
@@ -65,33 +69,30 @@ impl Hosts {
         let host = Authority::try_from(host.as_bytes())
             .map_err(|_| Problem::invalid("", "the Host header is not host:port"))?;
         if !self.allows(host.host()) {
-            let advice = self.advice(&host, headers);
+            let advice = self.advice(host.host());
             return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host").detail(advice));
         }
         if !method.is_safe() && is_cross_site(headers, &host, self.public_origin.as_deref()) {
-            return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request").detail(
-                "a page of another site may not change anything here; a proxy must pass on the Host header",
-            ));
+            let advice = if self.offers_public_url {
+                PUBLIC_URL_ADVICE
+            } else {
+                "A proxy must pass on the Host header."
+            };
+            return Err(Problem::new(StatusCode::FORBIDDEN, "cross-site-request")
+                .detail(format!("A page of another site may not change anything here. {advice}")));
         }
         Ok(())
     }
 
     /// Says how to allow an unknown name.
-    fn advice(&self, host: &Authority, headers: &HeaderMap) -> String {
-        let name = host.host();
-        if !self.offers_public_url {
-            return format!(
+    fn advice(&self, name: &str) -> String {
+        if self.offers_public_url {
+            format!("This server does not know the name {name}. {PUBLIC_URL_ADVICE}")
+        } else {
+            format!(
                 "this service is not known as {name:?}; to allow the name, start it with --allowed-hosts or ALLOWED_HOSTS"
-            );
+            )
         }
-        // If the proxy does not name the scheme, a name without a port is most likely a tunnel with HTTPS.
-        let is_http =
-            headers.get("x-forwarded-proto").map_or(host.port().is_some(), |scheme| scheme == "http");
-        let url = format!("{}://{host}", if is_http { "http" } else { "https" });
-        format!(
-            "This server does not know the name {name}. If this is your tunnel or proxy, start the server again with \
-             --public-url {url} or, under Docker Compose, with the variable PUBLIC_URL={url}"
-        )
     }
 
     fn allows(&self, host: &str) -> bool {

@@ -1,31 +1,49 @@
 //! The example events, which let a newcomer buy a ticket with one request.
 //!
 //! An example event has one seat. The front door creates it when the first purchase names it, so the lists and audits of a
-//! shop do not contain it before that. There are two: one with a fixed id, for the manual and for errors, and one that is new at
-//! each start, so that the request in the start message always finds its seat free.
+//! shop do not contain it before that. It creates only two in each run: one with a fixed id, for the manual and for errors, and the
+//! numbered one of the start message. That has the next unused number, so its seat is free after each start.
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use serde_json::{Value, json};
-use service_kit::{Outgoing, Problem, extract};
+use service_kit::{Outgoing, Problem, extract, http_client};
 use ticketing_types::Cart;
+use ticketing_types::inventory::EventList;
 
 use crate::upstream::Upstream;
 
 /// The id of the example event that every shop knows.
 pub(crate) const FIXED_EVENT: &str = "example-last-ticket";
+/// How the id of a numbered example event begins.
+const NUMBERED: &str = "example-last-ticket-";
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-static EVENT_OF_THIS_START: LazyLock<String> =
-    LazyLock::new(|| format!("example-{:08x}", rand::random::<u32>()));
+static EVENT_OF_THIS_START: OnceLock<String> = OnceLock::new();
 
-/// Returns a shell command that buys the last ticket of an event as `ana`. `url` is a front door of this process.
-pub fn first_purchase(url: &str) -> String {
-    let event = EVENT_OF_THIS_START.as_str();
+/// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its front door at `own_url`, and the
+/// reader of the command at `url`.
+pub async fn first_purchase(own_url: &str, url: &str) -> String {
+    let event = match next_number(own_url).await {
+        Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED}{number}")),
+        Err(_) => FIXED_EVENT,
+    };
     format!(
         "curl {url}/v1/purchases -H 'Content-Type: application/json' -H 'Idempotency-Key: {event}' -d '{}'",
         purchase(event)
     )
+}
+
+async fn next_number(door: &str) -> reqwest::Result<u64> {
+    let request = http_client().get(format!("{door}/v1/events?prefix={NUMBERED}")).timeout(LOOKUP_TIMEOUT);
+    let newest: EventList = request.send().await?.json().await?;
+    let numbers = newest
+        .events
+        .iter()
+        .filter_map(|event| event.id.as_str().strip_prefix(NUMBERED)?.parse::<u32>().ok());
+    Ok(numbers.max().map_or(1, |highest| u64::from(highest) + 1))
 }
 
 /// Returns the body of a purchase of one ticket.
@@ -35,7 +53,7 @@ pub(crate) fn purchase(event: &str) -> Value {
 
 /// Creates the example events that this cart names, unless they exist.
 pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(), Problem> {
-    for id in [FIXED_EVENT, &EVENT_OF_THIS_START] {
+    for id in [FIXED_EVENT].into_iter().chain(EVENT_OF_THIS_START.get().map(String::as_str)) {
         if !cart.lines().iter().any(|line| line.event_id.as_str() == id) {
             continue;
         }

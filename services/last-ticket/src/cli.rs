@@ -66,6 +66,10 @@ impl Args {
     pub(crate) fn read() -> Result<Self, clap::Error> {
         let arguments = arguments();
         let mut command = only_own_variables(Self::command(), &arguments);
+        // React projects keep a path in this variable, which is not meant for the shop.
+        if std::env::var("PUBLIC_URL").is_ok_and(|value| value.starts_with(['/', '.'])) {
+            command = command.mut_arg("public_url", |arg| arg.env(None::<&str>));
+        }
         let matches = command.try_get_matches_from_mut(arguments)?;
         let named = command.get_arguments().filter(|arg| {
             matches
@@ -151,7 +155,8 @@ pub(crate) async fn run_all(
         () = shutdown.cancelled() => return Ok(()),
         started = Shop::start_in(resources, stop.clone()) => started?,
     };
-    announce!("{message}");
+    let purchase = welcome::first_purchase(&shop.front_door(), &shop.front_door()).await;
+    announce!("{message}\n\n{purchase}\n");
     let _following = invitation.map(|it| AbortOnDropHandle::new(tokio::spawn(it.follow_network(public_url))));
     stop.cancelled().await;
     announce!("stopping");

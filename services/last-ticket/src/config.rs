@@ -9,7 +9,7 @@ use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
 use service_kit::args::{OrDefault, defaults, ms};
-use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs, input};
+use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::Strategy;
 
 /// The name in version 0.3.0.
@@ -102,23 +102,6 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
         .ok_or_else(|| format!("expected {N} port numbers, comma-separated"))
 }
 
-/// Parses the address of a tunnel. An empty text means that there is none.
-fn public_url(text: &str) -> Result<Option<String>, String> {
-    let text = text.trim();
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let url = input::http_url(text)?;
-    let origin = reqwest::Url::parse(&url).map_err(|error| error.to_string())?.origin().ascii_serialization();
-    if url != origin || text.starts_with(['/', '.']) || url.contains(['*', ',']) {
-        return Err(
-            "expected one whole host name, such as https://talk.example. The page cannot run under a path"
-                .to_owned(),
-        );
-    }
-    Ok(Some(url))
-}
-
 /// Settings of the whole shop.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopConfig {
@@ -196,7 +179,7 @@ pub struct ShopConfig {
         value_name = "URL",
         default_value = "",
         hide_default_value = true,
-        value_parser = public_url
+        value_parser = crate::public_url::Parser
     )]
     pub public_url: std::option::Option<String>,
 

@@ -34,6 +34,9 @@ impl Invitation {
             );
             return Ok(None);
         };
+        if !config.phones && PublicUrl::InNetwork(config.ports.front_door).current().as_ref() == Some(&url) {
+            tracing::warn!("{url} is this machine, but the shop listens on 127.0.0.1 only: add --phones");
+        }
         let token_file = config.keep_presenter_token()?;
         Ok(Some(Self {
             token_file,

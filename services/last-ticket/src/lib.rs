@@ -13,6 +13,7 @@
 //! | `lock_folders` | refuses lock folders that do not belong together |
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
+//! | `public_url` | reads the value of `--public-url` |
 //! | `secret` | the secret of the lock nodes and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
@@ -21,6 +22,7 @@ mod embedded;
 pub mod lab;
 mod lock_folders;
 mod own_thread;
+mod public_url;
 pub mod ready;
 mod resources;
 mod secret;

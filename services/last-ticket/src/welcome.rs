@@ -13,7 +13,7 @@ use crate::variables::Variables;
 /// How often a front door that waits for its services says what is missing.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
 
-/// Returns the start message of the whole shop.
+/// Returns the start message of the whole shop, up to the [`first_purchase`].
 pub(crate) fn of_shop(
     resources: &Resources,
     invitation: Option<&Invitation>,
@@ -38,20 +38,21 @@ pub(crate) fn of_shop(
     lines.push(("data", place_of_data(&resources.config, variables)));
     lines.extend(variables.list().map(|names| ("variables in use", names)));
     lines.push(("stop", "Ctrl-C".to_owned()));
-    format!("ready {door}\n\n{}\n\n{}\n", table(&lines), first_purchase(&door))
+    format!("ready {door}\n\n{}", table(&lines))
 }
 
 /// Prints the start message of the front door at `addr`, as soon as it can sell. Its presenter reaches it at `local_url`.
 pub(crate) async fn print_when_ready(addr: SocketAddr, invitation: Invitation, local_url: Option<String>) {
-    while let Err(error) = ready::wait(&format!("http://{}", boxoffice::reachable(addr)), REPORT_EVERY).await
-    {
+    let own_url = format!("http://{}", boxoffice::reachable(addr));
+    while let Err(error) = ready::wait(&own_url, REPORT_EVERY).await {
         tracing::warn!("still waiting for the services: {error:#}");
     }
     let url = &invitation.url;
     let door = local_url.as_ref().unwrap_or(url);
     let mut lines = vec![("API", format!("{door}/docs")), ("for buyers", format!("{url}/buy"))];
     lines.extend(invitation.lines(door));
-    announce!("ready {url}\n\n{}\n\n{}", first_purchase(door), table(&lines));
+    let purchase = first_purchase(&own_url, door).await;
+    announce!("ready {url}\n\n{purchase}\n\n{}", table(&lines));
 }
 
 /// Says where the shop keeps its purchases, and which variable has chosen that place.
@@ -65,10 +66,11 @@ pub(crate) fn place_of_data(config: &ShopConfig, variables: &Variables) -> Strin
     }
 }
 
-fn first_purchase(door: &str) -> String {
+/// Says how to buy a ticket at `door`. This process reaches the same front door at `own_url`.
+pub(crate) async fn first_purchase(own_url: &str, door: &str) -> String {
+    let command = boxoffice::first_purchase(own_url, door).await;
     format!(
-        "Buy the last ticket, in a second terminal:\n\n  {}\n\nThen change \"ana\" to \"ben\", and send it again. Ben gets \"sold out\".",
-        boxoffice::first_purchase(door)
+        "Buy the last ticket, in a second terminal:\n\n  {command}\n\nThen change \"ana\" to \"ben\", and send it again. Ben gets \"sold out\"."
     )
 }
 

@@ -13,6 +13,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
 use futures::{FutureExt as _, TryFutureExt as _};
+use reqwest::Url;
 use serde_json::Value;
 use service_kit::extract::LIST_LEN_MAX;
 use service_kit::service::around;
@@ -80,9 +81,11 @@ impl ValidRequests {
         // The server has checked the name in this header, but not what surrounds it.
         let host = Authority::try_from(host.as_bytes()).ok()?;
         let port = host.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
-        let origin = format!("://{}{port}", host.host());
-        let is_https = self.public_url.as_ref().is_some_and(|url| url.strip_prefix("https") == Some(&origin));
-        Some(format!("curl '{}{origin}{arguments}", if is_https { "https" } else { "http" }))
+        // A proxy hides its scheme, and often its port.
+        let is_public = |url: &String| Url::parse(url).is_ok_and(|url| url.domain() == Some(host.host()));
+        let origin =
+            self.public_url.clone().filter(is_public).unwrap_or(format!("http://{}{port}", host.host()));
+        Some(format!("curl '{origin}{arguments}"))
     }
 }
 

@@ -41,8 +41,8 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
         PurchaseStatus::Rejected => {
             // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
             let note = format!(
-                "This is the stored answer to the request of {}. A request with the same Idempotency-Key gets this \
-                 earlier answer again, even if its cause has gone. To try again, use a new key.",
+                "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets the \
+                 earlier answer again, even if the cause has gone. To try again, use a new key.",
                 purchase.created_at.format("%F %T UTC")
             );
             let problem = problem_of(purchase.saga.rejection()?).with("note", note);

@@ -18,10 +18,13 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
     }
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let door = Door::at(&ports);
-    for earlier_starts in 0..2 {
+    let unused = Started::with(&mut program::command(dir.path(), &ports)).await;
+    let unused_line = format!("curl {}", unused.after("curl "));
+    unused.kill().await;
+    for earlier_sales in 0..2 {
         let shop = Started::with(&mut program::command(dir.path(), &ports)).await;
         let events = door.get("/v1/events").await.is(200).body;
-        assert_eq!(events["events"].as_array().unwrap().len(), earlier_starts, "a start creates no event");
+        assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales, "a start creates no event");
 
         let line = format!("curl {}", shop.after("curl "));
         let (status, purchase) = paste(&line, "").await;
@@ -29,7 +32,8 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
         let (status, refusal) = paste(&line.replace("ana", "ben"), "").await;
         assert_eq!((status, &refusal["type"]), (409, &json!("/problems/sold-out")));
         let events = door.get("/v1/events").await.is(200).body;
-        assert_eq!(events["events"].as_array().unwrap().len(), earlier_starts + 1, "the ticket is a new one");
+        assert_eq!(events["events"].as_array().unwrap().len(), earlier_sales + 1, "the ticket is a new one");
+        assert_eq!(paste(&unused_line, "").await.0, 201, "the line of an earlier start still works");
         door.assert_shop_passes().await;
         shop.kill().await;
     }
@@ -46,7 +50,7 @@ async fn many_first_buyers_create_the_example_event_once() {
     let mut statuses: Vec<_> = join_all((0..5).map(buy)).await.iter().map(|reply| reply.status).collect();
     statuses.sort_unstable();
     assert_eq!(statuses, [201, 409, 409, 409, 409]);
-    send(door.purchase("k", &cart("inventor", "card_ok", &["example-00000000"])))
+    send(door.purchase("k", &cart("inventor", "card_ok", &["example-last-ticket-1"])))
         .await
         .problem(422, "unknown-event");
 }

@@ -36,6 +36,9 @@ async fn with_a_public_url_a_guest_answers_and_buys_but_does_not_present() {
             send(guest(method, &path)).await.problem(401, "unauthorized");
         }
     }
+    let wrong =
+        send(door.request(Method::POST, "/v1/purchases").header("host", "talk.example")).await.is(400);
+    assert!(wrong.body["example"].as_str().unwrap().contains(URL), "{}", wrong.body);
     let foreign = door.request(Method::POST, "/v1/poll/answers").header("origin", "https://other.example");
     send(foreign).await.problem(403, "cross-site-request");
 
@@ -77,11 +80,17 @@ async fn without_a_public_url_the_errors_and_warnings_advise_it() {
 #[tokio::test]
 async fn a_public_url_that_cannot_work_is_refused() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    for url in ["https://talk.example/proxy/8080", "/app", ".", "https://*.example", "a.example,b.example"] {
+    for url in [
+        "https://talk.example/proxy/8080",
+        "talk.example",
+        "https://*.example",
+        "https://me:hunter2@talk.example",
+    ] {
         let run = program::command(dir.path(), &ports).env("PUBLIC_URL", url).kill_on_drop(true).output();
         let run = tokio::time::timeout(program::READY_WITHIN, run).await.expect(url).unwrap();
         assert_eq!(run.status.code(), Some(2), "{url}");
-        assert!(String::from_utf8_lossy(&run.stderr).contains("PUBLIC_URL"), "{run:?}");
+        let why = String::from_utf8_lossy(&run.stderr);
+        assert!(why.contains("PUBLIC_URL") && !why.contains("hunter2"), "{why}");
     }
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }

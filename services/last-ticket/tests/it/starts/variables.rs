@@ -84,9 +84,10 @@ async fn an_error_names_the_variable_of_another_project() {
 async fn the_start_message_names_the_variables_and_where_the_data_goes() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let mut command = program::command(dir.path(), &ports);
-    // The flag `--port` wins over PORT, and an empty variable counts as not set.
+    // The flag `--port` wins over PORT, an empty variable counts as not set, and a path is no public URL.
     command.env("DATABASE_URL", format!("sqlite://{}/blog", dir.path().display()));
-    let shop = Started::with(command.env("PORT", "3000").env("REDIS_URL", "")).await;
+    let shop =
+        Started::with(command.env("PORT", "3000").env("REDIS_URL", "").env("PUBLIC_URL", "/app")).await;
     let names: Vec<_> = shop.after("variables in use").split(", ").collect();
     assert!(names.contains(&"DATABASE_URL") && !names.contains(&"PORT") && !names.contains(&"REDIS_URL"));
     let (file, rest) = shop.after("sqlite://").split_once(" and ").unwrap();
