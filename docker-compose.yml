@@ -354,8 +354,6 @@ services:
       LAB_LANG:
       NO_COLOR:
     extra_hosts: ["host.docker.internal:host-gateway"] # the worksheet tests a service on the host
-    ulimits:
-      core: 0 # lab 10 crashes a process, which must leave no dump among the learner's files
     volumes:
       - ./my-workshop:/my-workshop:z
       - ./docker-compose.yml:/file-of-the-learner:ro,z

@@ -25,7 +25,7 @@ words! {
     MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
-    BY_HAND: "By hand:", "A mano:";
+    BY_HAND: "By hand, in bash:", "A mano, en bash:";
     AT_THE_END: "At the end:", "Para terminar:";
     CANNOT_RUN: "The lab could not run:", "El laboratorio no pudo ejecutarse:";
     NO_LAB: "there is no lab", "no existe el laboratorio";
