@@ -43,9 +43,10 @@ export function setup() {
  */
 function connectInTurn() {
   const TURN_S = 0.002;
+  const responseCallback = http.expectedStatuses(0, 200); // 0 means no answer
   sleep(__VU * TURN_S);
   for (let tries = 0; tries < 20; tries++) {
-    if (http.get(`${BASE_URL}/healthz`, { responseCallback: null }).status !== 0) break;
+    if (http.get(`${BASE_URL}/healthz`, { responseCallback }).status !== 0) break;
     sleep(Math.random() / 5);
   }
   const elapsedS = (Date.now() - exec.scenario.startTime) / 1000;
