@@ -34,7 +34,7 @@ pub(super) enum Input {
 }
 
 impl Input {
-    /// Understands the line on a screen that has no keys of its own.
+    /// Understands the line on a screen that has only the common keys.
     pub(super) fn into_move(self, at_enter: Move, lang: Lang) -> Result<Move, String> {
         match self {
             Self::Move(next) => Ok(next),

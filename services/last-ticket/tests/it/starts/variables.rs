@@ -84,7 +84,7 @@ async fn an_error_names_the_variable_of_another_project() {
 async fn the_start_message_names_the_variables_and_where_the_data_goes() {
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
     let mut command = program::command(dir.path(), &ports);
-    // The flag `--port` wins over PORT, an empty variable counts as not set, and a path is no public URL.
+    // The flag `--port` wins over PORT, an empty variable counts as not set, and a path is not a public URL.
     command.env("DATABASE_URL", format!("sqlite://{}/blog", dir.path().display()));
     let shop =
         Started::with(command.env("PORT", "3000").env("REDIS_URL", "").env("PUBLIC_URL", "/app")).await;
