@@ -82,6 +82,8 @@ mod tests {
             assert!(!html.contains("onclick") && !html.contains("<script>"), "{name}: inline script");
             for rest in ["src=\"", "href=\"/assets/"].into_iter().flat_map(|mark| html.split(mark).skip(1)) {
                 let file = rest.split('"').next().unwrap_or_default().trim_start_matches("/assets/");
+                // All pages are directly under `/`, so a relative address leads to the same files.
+                let file = file.trim_start_matches("assets/");
                 assert!(BUILT_IN.contains(file), "{name}: {file} is not served");
             }
         }
