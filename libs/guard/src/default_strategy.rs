@@ -28,7 +28,9 @@ impl GuardArgs {
         let (strategy, guards) = (self.strategy, self.without_database()?);
         let is_served = match strategy {
             // The database layer explains a URL that is neither.
-            Strategy::Row | Strategy::Advisory => !database_url.trim().starts_with("sqlite:"),
+            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
+                !database_url.trim().starts_with("sqlite:")
+            }
             _ => guards.offers(strategy),
         };
         let (server, flag) = server_of(strategy);
@@ -76,7 +78,9 @@ impl ServerProbe {
 /// Returns what a strategy with a server needs, and the flag for that.
 fn server_of(strategy: Strategy) -> (&'static str, &'static str) {
     match strategy {
-        Strategy::Row | Strategy::Advisory => ("a PostgreSQL server", "--database-url"),
+        Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
+            ("a PostgreSQL server", "--database-url")
+        }
         Strategy::Redis => ("a Redis server", "--redis-url"),
         Strategy::Etcd => ("an etcd cluster", "--etcd-urls"),
         Strategy::Consul => ("a Consul agent", "--consul-url"),

@@ -18,7 +18,7 @@ use crate::cost::Costs;
 use crate::passing::Turn;
 use crate::queue::Front;
 use crate::strategy::raft_early;
-use crate::strategy::transaction::LockedTransaction;
+use crate::strategy::transaction::SectionTransaction;
 
 /// The permission to be in a critical section. Dropping it lets the next request in.
 #[derive(Debug)]
@@ -47,8 +47,8 @@ pub(crate) enum Held {
     Mutexes { _guards: Vec<Front<()>> },
     /// This request's turn with a lock of the lock cluster, Redis, etcd or Consul.
     Turn(Turn),
-    /// Locks of PostgreSQL, which end with their transaction.
-    Transaction(Box<LockedTransaction>),
+    /// A transaction of PostgreSQL. Its locks, if any, end with it.
+    Transaction(Box<SectionTransaction>),
 }
 
 /// What the write at the end of a section has to check.
@@ -119,8 +119,8 @@ impl Entry {
         self.held.turn().is_some_and(|turn| turn.lock.is_lost())
     }
 
-    /// Returns the transaction that contains the locks of `row` and `advisory`. The section must
-    /// read and write in it. After a refused write this waits for the locks again.
+    /// Returns the transaction of a strategy that has one. The section must read and write in it.
+    /// After a refused write this begins another one, and waits for its locks again.
     pub async fn transaction(&mut self) -> Result<Option<Tx>, GuardError> {
         match &mut self.held {
             Held::Transaction(transaction) => transaction.take().await.map(Some),

@@ -8,6 +8,7 @@ use ticketing_types::CallContext;
 use ticketing_types::stepping::{Report, Step};
 
 use crate::Entry;
+use crate::entry::Held;
 use crate::passing::Turn;
 
 impl Entry {
@@ -33,6 +34,9 @@ impl Entry {
             let turn = self.held.turn();
             // Boxed, so that the future of an ordinary request does not grow.
             Box::pin(request.wait_at(step.breakpoint(), report, || turn.map(Turn::pause))).await;
+            if let Held::Transaction(transaction) = &mut self.held {
+                transaction.after_breakpoint();
+            }
         }
     }
 

@@ -24,7 +24,7 @@ use crate::passing::Turns;
 use crate::queue::Mutexes;
 use crate::strategy::raft::Cluster;
 use crate::strategy::raft_global;
-use crate::strategy::transaction::LockedTransaction;
+use crate::strategy::transaction::SectionTransaction;
 use crate::wait_times::WaitTimes;
 use crate::{Entry, GuardError, WriteRule};
 
@@ -45,7 +45,7 @@ pub struct Guards {
     /// For this long after a lock was granted, its holder may pass it directly to the next request
     /// in that queue. This saves two calls to the lock service.
     pass_on: Duration,
-    /// The database in which the strategies `row` and `advisory` take their locks.
+    /// The database of the strategies that run in a transaction.
     db: Option<Db>,
     /// The locks of the strategy `process`.
     mutexes: Arc<Mutexes>,
@@ -131,7 +131,7 @@ impl Guards {
             Strategy::Redis => self.redis.is_some(),
             Strategy::Etcd => self.etcd.is_some(),
             Strategy::Consul => self.consul.is_some(),
-            Strategy::Row | Strategy::Advisory => {
+            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
                 matches!(self.db.as_ref().map(Db::engine), Some(Engine::Postgres))
             }
         }
@@ -164,9 +164,9 @@ impl Guards {
             Strategy::Redis => lock_at(&self.redis, "--redis-url", names, wait).await,
             Strategy::Etcd => lock_at(&self.etcd, "--etcd-urls", names, wait).await,
             Strategy::Consul => lock_at(&self.consul, "--consul-url", names, wait).await,
-            Strategy::Row | Strategy::Advisory => {
+            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
                 // Boxed: this future is large, and would be copied with each request of every strategy.
-                let begin = Box::pin(LockedTransaction::begin(self.db.as_ref(), strategy, names, wait));
+                let begin = Box::pin(SectionTransaction::begin(self.db.as_ref(), strategy, names, wait));
                 Ok(Held::Transaction(Box::new(begin.await?)))
             }
         }
@@ -193,6 +193,8 @@ fn write_rule(strategy: Strategy, fencing_token: Option<u64>) -> WriteRule {
     match (strategy, fencing_token) {
         (Strategy::Raft, Some(token)) => WriteRule::Fenced(token),
         (Strategy::Atomic, _) => WriteRule::Conditional,
+        // PostgreSQL itself refuses a write whose read is outdated.
+        (Strategy::Serializable, _) => WriteRule::Plain,
         _ if strategy.never_oversells() => WriteRule::CompareVersion,
         // The other strategies exist to show what happens without a check.
         _ => WriteRule::Plain,

@@ -11,13 +11,15 @@
 //! | `raft-unfenced` | the lock cluster | `Plain` | unless a holder is paused for longer than its session lives |
 //! | `raft-early` | the lock cluster, until it has read | `Plain` | never: the write comes after the release |
 //! | `raft-global` | one lock for the whole shop | `CompareVersion` | always, but buyers of different events wait for each other |
-//! | `atomic` | nothing | `Conditional` | always, for sections that fit into one statement |
+//! | `atomic` | nothing | `Conditional` | always: the condition is on the row that the write changes |
 //! | `optimistic` | nothing | `CompareVersion` | always; under contention much work is done twice ([`Attempts`]) |
 //! | `row`, `advisory` | a lock of PostgreSQL, in the transaction of the section | `CompareVersion` | always |
+//! | `transaction` | nothing | `Plain` | never: the level read committed allows the race |
+//! | `serializable` | nothing | `Plain` | always: PostgreSQL refuses an outdated write, and the section begins again |
 //! | `etcd`, `consul` | a lock service | `CompareVersion` | always |
 //! | `redis` | a key that expires | `Plain` | unless a holder is paused for longer than the key lives |
 //!
-//! Requests with different strategies may write to the same row. Those whose rule is not `Plain` are right together: every
+//! Requests with different strategies may write to the same row. Those that are always right are also right together: every
 //! write changes the row's version, and a write that was computed from an old version is refused.
 //!
 //! The folder `strategy` has one file for each lock, which says how it works and what breaks it.

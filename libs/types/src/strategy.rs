@@ -97,6 +97,10 @@ names!(
         Etcd = "etcd",
         /// A key in Consul, bound to a session.
         Consul = "consul",
+        /// A transaction of PostgreSQL at its default isolation level: still has the race.
+        Transaction = "transaction",
+        /// The same transaction at the level serializable; if PostgreSQL refuses it, it begins again.
+        Serializable = "serializable",
     }
 );
 
@@ -106,7 +110,12 @@ impl Strategy {
     pub fn never_oversells(self) -> bool {
         // Without a default: any buyer may choose such a strategy, and the page shows it as safe.
         match self {
-            Self::None | Self::Process | Self::RaftUnfenced | Self::RaftEarly | Self::Redis => false,
+            Self::None
+            | Self::Process
+            | Self::RaftUnfenced
+            | Self::RaftEarly
+            | Self::Redis
+            | Self::Transaction => false,
             Self::Raft
             | Self::RaftGlobal
             | Self::Optimistic
@@ -114,7 +123,8 @@ impl Strategy {
             | Self::Row
             | Self::Advisory
             | Self::Etcd
-            | Self::Consul => true,
+            | Self::Consul
+            | Self::Serializable => true,
         }
     }
 
@@ -125,7 +135,12 @@ impl Strategy {
 
     /// Whether a request waits for a lock before it reads the stock.
     pub fn takes_lock(self) -> bool {
-        !matches!(self, Self::None | Self::Atomic | Self::Optimistic)
+        !matches!(self, Self::None | Self::Atomic | Self::Optimistic | Self::Transaction | Self::Serializable)
+    }
+
+    /// Whether the read and the write are in one transaction of PostgreSQL. A shop on SQLite does not offer these.
+    pub fn needs_postgres(self) -> bool {
+        matches!(self, Self::Row | Self::Advisory | Self::Transaction | Self::Serializable)
     }
 
     /// Returns a few English words that explain the strategy. The menus of the page show them behind its name.
@@ -144,6 +159,8 @@ impl Strategy {
             Self::Redis => "a key that expires",
             Self::Etcd => "a lock with a lease",
             Self::Consul => "a key with a session",
+            Self::Transaction => "read committed",
+            Self::Serializable => "a strict transaction",
         }
     }
 

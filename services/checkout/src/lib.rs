@@ -102,12 +102,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = sold;
     let mut http = HttpService::new("checkout", &config.service.instance);
-    if let strategy @ (Strategy::Row
-    | Strategy::Advisory
-    | Strategy::Redis
-    | Strategy::Etcd
-    | Strategy::Consul) = config.strategy
-    {
+    let strategy = config.strategy;
+    if strategy.needs_postgres() || matches!(strategy, Strategy::Redis | Strategy::Etcd | Strategy::Consul) {
         http = http.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
             is_offered(inventory, strategy)
         });

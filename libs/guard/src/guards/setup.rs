@@ -63,7 +63,7 @@ impl Guards {
         Self { pass_on, ..self }
     }
 
-    /// Adds `row` and `advisory`, which take their locks in this database.
+    /// Adds the strategies that run in a transaction of this database.
     pub fn in_database(self, db: Db) -> Self {
         Self { db: Some(db), ..self }
     }

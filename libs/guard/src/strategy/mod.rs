@@ -1,4 +1,4 @@
-//! The strategies that wait for a lock, one file each, and what they have in common: [`LockService`] and [`HeldLock`].
+//! The strategies with a lock or a transaction, and what the locks have in common: [`LockService`] and [`HeldLock`].
 
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -10,6 +10,7 @@ use crate::GuardError;
 pub(crate) mod advisory;
 pub(crate) mod consul;
 pub(crate) mod etcd;
+pub(crate) mod isolation;
 pub(crate) mod raft;
 pub(crate) mod raft_early;
 pub(crate) mod raft_global;

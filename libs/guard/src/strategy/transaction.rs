@@ -1,12 +1,15 @@
-//! [`LockedTransaction`]: a transaction of PostgreSQL that begins with locks. `row` and `advisory` differ in one statement.
+//! [`SectionTransaction`]: the transaction of PostgreSQL in which a section reads and writes.
+//!
+//! Four strategies have one, and differ only in how it begins: `row` and `advisory` with their locks, and `transaction` and
+//! `serializable` with their isolation level.
 
 use std::time::Duration;
 
-use service_db::{Db, Tx};
+use service_db::{Db, Engine, Tx};
 use ticketing_types::Strategy;
 use tokio::time::{Instant, timeout_at};
 
-use super::{advisory, row};
+use super::{advisory, isolation, row};
 use crate::GuardError;
 
 /// SQLSTATE of a lock that was not free within `lock_timeout`.
@@ -16,17 +19,18 @@ const LOCK_NOT_AVAILABLE: &str = "55P03";
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(crate) struct LockedTransaction {
+pub(crate) struct SectionTransaction {
     db: Db,
     strategy: Strategy,
-    /// The statements that take the locks.
-    locks: String,
+    /// What runs right after `begin`, such as the statements that take the locks.
+    first_statements: String,
+    wait: Duration,
     deadline: Instant,
-    /// `None` after the section has taken it.
+    /// A transaction that has its locks, until the section takes it.
     open: Option<Tx>,
 }
 
-impl LockedTransaction {
+impl SectionTransaction {
     /// Waits for the locks of `names`, in the order of the names: otherwise two transactions could wait for each other.
     pub(crate) async fn begin(
         db: Option<&Db>,
@@ -34,28 +38,37 @@ impl LockedTransaction {
         names: &[String],
         wait: Duration,
     ) -> Result<Self, GuardError> {
-        let db = db.ok_or(GuardError::NotConfigured("this strategy needs PostgreSQL".to_owned()))?.clone();
-        let mut names: Vec<_> = names.iter().map(String::as_str).collect();
-        names.sort_unstable();
-        let lock = if strategy == Strategy::Row { row::lock } else { advisory::lock };
-        let locks = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
-        let mut locked = Self { db, strategy, locks, deadline: Instant::now() + wait, open: None };
-        locked.open = Some(locked.take().await?);
-        Ok(locked)
+        let db = db.filter(|db| db.engine() == Engine::Postgres).ok_or_else(needs_postgres)?.clone();
+        let deadline = Instant::now() + wait;
+        let mut this = Self { db, strategy, first_statements: String::new(), wait, deadline, open: None };
+        // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
+        if strategy.takes_lock() {
+            let mut names: Vec<_> = names.iter().map(String::as_str).collect();
+            names.sort_unstable();
+            let lock = if strategy == Strategy::Row { row::lock } else { advisory::lock };
+            this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
+            this.open = Some(this.take().await?);
+        }
+        Ok(this)
     }
 
-    /// Returns the open transaction. If a refused write has ended it, begins another one.
+    /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its read. One with
+    /// locks keeps its limits, because others wait for it.
+    pub(crate) fn after_breakpoint(&mut self) {
+        if !self.strategy.takes_lock() {
+            self.deadline = Instant::now() + self.wait;
+            self.first_statements = "set local idle_in_transaction_session_timeout = '1h'".to_owned();
+        }
+    }
+
+    /// Returns the open transaction. If there is none, begins one.
     pub(crate) async fn take(&mut self) -> Result<Tx, GuardError> {
         if let Some(tx) = self.open.take() {
             return Ok(tx);
         }
         let locked = timeout_at(self.deadline + ANSWER_MAX, self.lock()).await;
         match locked.map_err(|_| GuardError::WaitTimeout)? {
-            Ok(Some(tx)) => Ok(tx),
-            Ok(None) => Err(GuardError::NotConfigured(
-                "this strategy uses locks of PostgreSQL, and the shop runs on SQLite; start it with --database-url"
-                    .to_owned(),
-            )),
+            Ok(tx) => tx.ok_or_else(needs_postgres),
             Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(LOCK_NOT_AVAILABLE) => {
                 Err(GuardError::WaitTimeout)
             }
@@ -67,15 +80,17 @@ impl LockedTransaction {
         loop {
             // 0 would mean to wait for ever.
             let wait_ms = self.deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-            match self
-                .db
-                .begin_with(&format!("begin; set local lock_timeout = {wait_ms}; {}", self.locks))
-                .await
-            {
+            let (level, first) = (isolation::level(self.strategy), &self.first_statements);
+            let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
+            match self.db.begin_with(&begin).await {
                 // Requests that wait for a lock occupy the connections, so this is part of the wait.
                 Err(sqlx::Error::PoolTimedOut) => {}
                 locked => return locked,
             }
         }
     }
+}
+
+fn needs_postgres() -> GuardError {
+    GuardError::NotConfigured("this strategy needs PostgreSQL; start the shop with --database-url".to_owned())
 }

@@ -18,7 +18,7 @@ use tracing::{Instrument as _, debug_span};
 use super::cart::{self, CartEvent};
 use super::error::{InventoryError, NotPlaced};
 use super::request::HoldRequest;
-use super::stepping::{step_of_read, step_of_write};
+use super::stepping::{step_of_read, step_of_write, time_to_retry};
 use super::{CRITICAL_SECTION, Inventory};
 use crate::store::{HoldWrite, now, statement};
 
@@ -45,11 +45,10 @@ impl Inventory {
     ) -> Result<HoldView, NotPlaced> {
         let (context, sql_to_show) = (&request.context, Some(statement(entry.rule)));
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
-        let mut attempts = Attempts::within(deadline.saturating_duration_since(Instant::now()));
+        let mut attempts = Attempts::within(time_to_retry(context, deadline));
         loop {
-            // 2. Read the stock. `row` and `advisory` do so in the transaction that has their lock.
-            let mut tx = entry.transaction().await?;
-            let cart = self.read_cart(request, tx.as_mut()).await?;
+            // 2. Read the stock. Some strategies do so in a transaction, which stays open for the write.
+            let (cart, tx) = self.read_in_section(request, &mut entry, &mut attempts).await?;
             // The presenter's page shows one event of the cart: the first.
             let (read_at, first) = (Utc::now(), &cart[0]);
             entry.breakpoint_with(context, step_of_read(&first.stock), sql_to_show).await;

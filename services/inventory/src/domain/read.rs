@@ -3,6 +3,7 @@
 //! Each read also finds out whether the id of the hold is in use. Suppose that a request got the last
 //! seat, and its answer was lost. Its retry must get that hold, and not the answer "sold out".
 
+use guard::{Attempts, Entry};
 use service_db::Tx;
 use ticketing_types::EventId;
 
@@ -10,8 +11,32 @@ use super::Inventory;
 use super::cart::{CartEvent, Stock};
 use super::error::{InventoryError, NotPlaced};
 use super::request::HoldRequest;
+use crate::store::is_serialization_failure;
 
 impl Inventory {
+    /// Reads the cart. Also returns the open transaction of that read, if the strategy has one.
+    pub(super) async fn read_in_section<'a>(
+        &self,
+        request: &'a HoldRequest,
+        entry: &mut Entry,
+        attempts: &mut Attempts,
+    ) -> Result<(Vec<CartEvent<'a>>, Option<Tx>), NotPlaced> {
+        loop {
+            let mut tx = entry.transaction().await?;
+            match self.read_cart(request, tx.as_mut()).await {
+                Err(NotPlaced::Failed(InventoryError::Database(error)))
+                    if is_serialization_failure(&error) =>
+                {
+                    drop(tx)
+                }
+                cart => return Ok((cart?, tx)),
+            }
+            if !attempts.again().await {
+                return Err(InventoryError::Contended.into());
+            }
+        }
+    }
+
     /// Reads every event of the cart, in the order of their ids. Uses the transaction `tx` if there is one.
     pub(super) async fn read_cart<'a>(
         &self,

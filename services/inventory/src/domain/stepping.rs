@@ -3,7 +3,7 @@
 //! Such a request stops at a *breakpoint* after each step of the critical section, and reports what it
 //! has done. It keeps its lock meanwhile, possibly for minutes.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ticketing_types::CallContext;
 use ticketing_types::stepping::Step;
@@ -14,6 +14,9 @@ use crate::store::HoldWrite;
 
 /// How long a cart with several events waits for its locks while the presenter has breakpoints.
 const WAIT_BESIDE_BREAKPOINTS: Duration = Duration::from_millis(250);
+
+/// How long a request that runs step by step may repeat a refused write.
+const RETRY_STEP_BY_STEP: Duration = Duration::from_secs(3600);
 
 impl Inventory {
     /// Completes when a request must stop waiting for these locks. Without breakpoints, it never does.
@@ -30,6 +33,15 @@ impl Inventory {
                 return;
             }
         }
+    }
+}
+
+/// Returns how long a request may repeat a refused write. A presenter can talk for longer than its `deadline`.
+pub(super) fn time_to_retry(context: &CallContext, deadline: Instant) -> Duration {
+    if context.is_step_by_step() {
+        RETRY_STEP_BY_STEP
+    } else {
+        deadline.saturating_duration_since(Instant::now())
     }
 }
 

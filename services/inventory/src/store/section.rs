@@ -20,8 +20,9 @@ use super::{Store, now};
 use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
-/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`: trusts the read. If another request
-/// has sold a seat since, this overwrites that sale, and the seat is sold again.
+/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`, `transaction`: trusts the read. If
+/// another request has sold a seat since, this overwrites that sale, and the seat is sold again.
+/// `serializable` sends the same statement, but at its isolation level PostgreSQL refuses that.
 const PLAIN: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id";
@@ -54,7 +55,7 @@ pub(crate) enum HoldWrite {
     IdInUse,
     /// A later holder of the lock has written this event: its row has a newer fencing token.
     StaleToken(EventId),
-    /// Another request has changed the stock since the read.
+    /// Another request has changed the stock since the read. With `serializable`: it may have.
     StockChanged,
 }
 
@@ -76,27 +77,28 @@ enum Seats<'a> {
 impl Store {
     /// Takes the seats of every event of the cart and inserts the hold: all of it, or nothing.
     ///
-    /// `locked` is the open transaction of `row` and `advisory`, which contains their lock.
+    /// `open` is the transaction of the read, if the strategy has one.
     pub(crate) async fn write_hold(
         &self,
         rule: WriteRule,
         request: &HoldRequest,
         hold: &HoldView,
         cart: &[CartEvent<'_>],
-        locked: Option<Tx>,
+        open: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
         let new = NewHold { rule, request, hold };
         let seats = match cart {
             // The usual case: one event, and one statement. It saves the round trips of `begin` and `commit`.
-            [event] if locked.is_none() && limit_to_recheck(rule, event).is_none() => {
+            [event] if open.is_none() && limit_to_recheck(rule, event).is_none() => {
                 self.write_in_one_statement(new, event).await
             }
-            _ => self.write_in_transaction(new, cart, locked).await,
+            _ => self.write_in_transaction(new, cart, open).await,
         };
         match seats {
             Ok(Seats::Taken) => Ok(HoldWrite::Written),
             Ok(Seats::Refused(event_id)) => self.why_refused(rule, event_id).await,
             Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::IdInUse),
+            Err(error) if is_serialization_failure(&error) => Ok(HoldWrite::StockChanged),
             Err(error) => Err(error),
         }
     }
@@ -126,6 +128,12 @@ impl Store {
             on conflict (event_id) do update set refused = refused_token.refused + 1";
         with_writer!(self.db, c => sqlx::query(COUNT).bind(event_id).execute(c).await.map(|_| ()))
     }
+}
+
+/// Whether PostgreSQL has rolled back a serializable transaction because of another one. Any of its
+/// statements can fail like this, also a read and the commit.
+pub(crate) fn is_serialization_failure(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
 }
 
 /// Returns the `update` that decides under this rule.

@@ -1,7 +1,7 @@
 //! Writes a hold in a transaction of several statements. Three cases need that:
 //!
 //! - The cart has several events. If one of them is refused, the others must be rolled back.
-//! - The strategy is `row` or `advisory`, whose lock is part of a transaction that is already open.
+//! - The strategy has read in a transaction that is still open, as `row` and `serializable` do.
 //! - The strategy is `atomic`, and the event has a limit per buyer, which is checked after the write.
 
 use service_db::{Ended, Tx, in_time};
@@ -11,14 +11,14 @@ use crate::domain::cart::CartEvent;
 use crate::store::Store;
 
 impl Store {
-    /// Writes the cart in the open transaction `locked`, or in a new one, and ends that transaction.
+    /// Writes the cart in the transaction `open`, or in a new one, and ends that transaction.
     pub(super) async fn write_in_transaction<'a>(
         &self,
         new: NewHold<'_>,
         cart: &[CartEvent<'a>],
-        locked: Option<Tx>,
+        open: Option<Tx>,
     ) -> sqlx::Result<Seats<'a>> {
-        match locked {
+        match open {
             Some(tx) => {
                 let decision = in_time(self.write_cart(new, cart, tx)).await?;
                 decision.finish().await
