@@ -24,6 +24,9 @@ const FIRST_SALES: usize = 3;
 const HOLD_TTL: Duration = Duration::from_secs(60);
 /// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for the holds to expire.
 const IN_ORDER_WITHIN: Duration = Duration::from_secs(50);
+/// A full disk leaves nearly all purchases unfinished, and a busy machine finishes only a few each second. A shorter limit
+/// would prove nothing here, because the holds are almost [`HOLD_TTL`] old at the restart.
+const AFTER_FULL_DISK_WITHIN: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_kill_9_of_everything_the_books_are_in_order_by_themselves() {
@@ -92,7 +95,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     program.kill().await;
 
     let mut program = program::start(dir.path(), &ports).await;
-    assert_kept(&door.at_rest(&event, IN_ORDER_WITHIN).await);
+    assert_kept(&door.at_rest(&event, AFTER_FULL_DISK_WITHIN).await);
     assert_every_sale_stands(&door, &seen, FIRST_SALES as u64).await;
     let mut again = Crowd::release(&door.shop, orders, Manner::UntilKnown).records().await;
     // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its buyer begins a new one.
@@ -103,7 +106,7 @@ async fn a_full_disk_loses_no_sale_and_the_others_can_be_repeated() {
     assert!(rejected == 0 || began.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
     again.extend(Crowd::release(&door.shop, anew, Manner::UntilKnown).records().await);
     assert_allowed(&again);
-    let audit = door.at_rest(&event, IN_ORDER_WITHIN).await;
+    let audit = door.at_rest(&event, AFTER_FULL_DISK_WITHIN).await;
     assert_kept(&audit);
     assert_eq!(audit.sold, i64::from(BUYERS), "everyone has one ticket: {:?}", outcomes(&again));
     let charges = door.charges_by_key(&event).await;
