@@ -108,10 +108,7 @@ impl Bench {
             tether: Tether::new()?,
         };
         let url = input::without_password(&url);
-        let faults: Value = bench
-            .send(bench.door.get("/v1/faults"))
-            .await
-            .with_context(|| format!("{url}: {}", say(words::NO_SHOP)))?;
+        let faults = bench.faults().await.with_context(|| format!("{url}: {}", say(words::NO_SHOP)))?;
         ensure!(faults["enabled"] == true, "{url}: {}", say(words::NO_FAULTS));
         Ok(bench)
     }
@@ -196,10 +193,12 @@ impl Bench {
 
     /// Returns the URLs of the instances of a service.
     pub(crate) async fn instances(&self, name: &str) -> Result<Vec<String>, CallError> {
-        let topology = self.topology().await?;
-        let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == name);
-        let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
-        Ok(instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect())
+        Ok(instances_in(&self.topology().await?, name))
+    }
+
+    /// Returns the fault points, with their counts summed over all instances.
+    pub(crate) async fn faults(&self) -> Result<Value, CallError> {
+        self.send(self.door.get("/v1/faults")).await
     }
 
     /// Sends a `PUT` to the front door.
@@ -256,6 +255,13 @@ impl Bench {
         self.findings.table.get_or_init(|| rows.to_vec());
         self.pager.print(&terminal::table(rows)).await
     }
+}
+
+/// Returns the URLs that a topology has for the instances of a service.
+pub(crate) fn instances_in(topology: &Value, name: &str) -> Vec<String> {
+    let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == name);
+    let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
+    instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
 }
 
 /// Returns the address of the page that shows the labs. An older shop has it at `/`.

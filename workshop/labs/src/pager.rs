@@ -62,6 +62,14 @@ impl Pager {
         self.wait(prompt).await
     }
 
+    /// Like [`Pager::pause`], but an Enter that was pressed during the experiment does not count.
+    pub(crate) async fn pause_after_wait(&self, prompt: Word) -> anyhow::Result<()> {
+        if self.is_interactive {
+            keyboard::forget_enter().await;
+        }
+        self.pause(prompt).await
+    }
+
     /// In the workshop, waits until the learner has read what is on the screen.
     pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
         if self.is_in_workshop && self.unread.load(Relaxed) > 0 {

@@ -1,0 +1,92 @@
+//! The second half of lab 4, with real Redis servers.
+
+use std::fs::{self, Permissions};
+use std::io::ErrorKind;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tempfile::{TempDir, tempdir};
+use testkit::eventually;
+
+use super::{command, shows_its_effect_with};
+use crate::support::AllInOne;
+
+const SOON: Duration = Duration::from_secs(180);
+
+/// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real one.
+fn watched_redis() -> Option<TempDir> {
+    let found = Command::new("/bin/sh").args(["-c", "command -v redis-server"]).output().unwrap();
+    if !found.status.success() {
+        testkit::skip("redis-server: apt-get install redis-server");
+        return None;
+    }
+    let (folder, real) = (tempdir().unwrap(), String::from_utf8(found.stdout).unwrap());
+    let script = folder.path().join("redis-server");
+    fs::write(&script, format!("#!/bin/sh\necho $$ >>\"${{0%/*}}/ids\"\nexec '{}' \"$@\"\n", real.trim()))
+        .unwrap();
+    fs::set_permissions(script, Permissions::from_mode(0o755)).unwrap();
+    Some(folder)
+}
+
+async fn servers_end(programs: &TempDir) {
+    for id in fs::read_to_string(programs.path().join("ids")).unwrap().lines() {
+        let has_ended = || {
+            // In a container without an init process, an ended orphan stays in the list of processes.
+            let is_zombie =
+                fs::read_to_string(format!("/proc/{id}/stat")).is_ok_and(|it| it.contains(") Z "));
+            is_zombie || !Command::new("kill").args(["-0", id]).output().unwrap().status.success()
+        };
+        eventually(SOON, "the end of a Redis server", async || has_ended().then_some(())).await;
+    }
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_redis_without_its_link_sells_twice_and_the_redis_of_the_user_is_not_called() {
+    let Some(programs) = watched_redis() else { return };
+    let (temporary, of_user) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let redis_url = format!("redis://{}", of_user.local_addr().unwrap());
+    let shop = AllInOne::with(|config| config.rivals.redis_url = Some(redis_url.clone())).await;
+    let target = format!("127.0.0.1:{}", shop.door.ports().front_door);
+    let variables = [
+        ("PATH", programs.path().to_str().unwrap()),
+        ("TMPDIR", temporary.path().to_str().unwrap()),
+        ("REDIS_URL", &redis_url),
+        ("NO_FAULTS", "true"), // would break the lab's shop, if it inherited variables
+    ];
+    let said = shows_its_effect_with(&["4", "--target", &target], &variables);
+    shop.stop().await;
+
+    assert!(said.contains("Redis, link intact gets the lock must wait 1"));
+    assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
+    assert!(said.contains("Raft, link cut gets no lock gets the lock 1"));
+    of_user.set_nonblocking(true).unwrap();
+    assert_eq!(of_user.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+    servers_end(&programs).await;
+    assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0);
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn sigkill_leaves_no_redis_server() {
+    let Some(programs) = watched_redis() else { return };
+    let (temporary, mut lab) =
+        (tempdir().unwrap(), tokio::process::Command::from(command(&["4", "--no-pause"])));
+    lab.env("PATH", programs.path()).env("TMPDIR", temporary.path()).stdout(Stdio::null()).kill_on_drop(true);
+    let mut running = lab.spawn().unwrap();
+    let servers = || fs::read_to_string(programs.path().join("ids")).unwrap_or_default().lines().count();
+    let both_run = async {
+        while servers() < 2 {
+            // On a busy machine, the first half may miss its effect. The lab then ends before it needs Redis.
+            if running.try_wait().unwrap().is_some() {
+                running = lab.spawn().unwrap();
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(SOON, both_run).await.expect("two Redis servers");
+    running.kill().await.unwrap();
+    servers_end(&programs).await;
+}

@@ -1,0 +1,129 @@
+//! The second half of lab 4: the same failover with Redis and with Raft.
+//!
+//! A Redis primary grants a lock before its replica has a copy, so a failover can lose the lock. A Raft leader grants it
+//! only when a majority has it. `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
+
+mod redis_pair;
+mod sale;
+mod shop;
+mod words;
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context as _;
+
+use self::redis_pair::{RedisPair, Setup};
+use self::sale::{Lock, Sale, Service, sell};
+use self::shop::SeparateShop;
+use self::words::*;
+use crate::bench::{Bench, TRIES};
+use crate::lab::Effect;
+use crate::second_half::{conclude, heading, tell};
+use crate::terminal::paragraph;
+use crate::words::{TICKETS, UNKNOWN, Word};
+
+/// A lock lives much longer than a sale may take. So a second holder is never the result of an expired lock.
+const LOCK_TTL: Duration = Duration::from_secs(300);
+const SALE_MAX: Duration = Duration::from_secs(100);
+
+/// The sales, and the results that the explanation describes. The first one is the control.
+const SALES: [(Word, Sale); 3] = [
+    (REDIS_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
+    (REDIS_CUT, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(2) }),
+    (RAFT_CUT, Sale { ana: Lock::NotGranted, ben: Lock::Granted, tickets: Some(1) }),
+];
+
+enum Run {
+    Sold([Sale; 3]),
+    RedisDoesNotStart(anyhow::Error),
+}
+
+/// Without a Redis that works, it says what it has left out. The first half then decides the result of the lab.
+pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
+    let Some(program) = redis_pair::installed() else { return leave_out(bench, &bench.say(GET_REDIS)).await };
+    heading(bench, TITLE).await?;
+    tell(bench, STEPS).await?;
+    let mut run = sell_all(bench, &program).await;
+    // On a busy computer, a request can time out. A result that is known is never repeated.
+    for _ in 1..TRIES {
+        match &run {
+            Ok(Run::Sold(sales)) if sales.iter().all(Sale::is_known) => break,
+            Ok(Run::RedisDoesNotStart(_)) => break,
+            _ => run = sell_all(bench, &program).await,
+        }
+    }
+    let sales = match run? {
+        Run::Sold(sales) => sales,
+        Run::RedisDoesNotStart(why) => {
+            return leave_out(bench, &format!("{} {why:#}", bench.say(NO_START))).await;
+        }
+    };
+    bench.table(&rows(&sales, |word| bench.say(word))).await?;
+    let effect = if sales == SALES.map(|(_, sale)| sale) { Effect::Seen } else { Effect::NotSeen };
+    conclude(bench, effect, &[WHY, WAIT, REDLOCK]).await
+}
+
+async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
+    let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
+    let folder = folder.context("cannot create a temporary folder")?;
+    let password = uuid::Uuid::new_v4().to_string();
+    let setup = Setup { program, folder: folder.path(), password, tether: &bench.tether };
+    let mut pair = match RedisPair::start(&setup).await {
+        Ok(pair) => pair,
+        Err(why) => return Ok(Run::RedisDoesNotStart(why)),
+    };
+    let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &bench.tether).await?;
+    let intact = sell(&shop, Service::Redis { pair: &mut pair, loses_link: false }).await?;
+    pair.stop().await?;
+
+    let mut pair = RedisPair::start(&setup).await?;
+    let cut = sell(&shop, Service::Redis { pair: &mut pair, loses_link: true }).await?;
+    pair.stop().await?;
+
+    let raft = sell(&shop, Service::Raft { leader: shop.leader(None).await? }).await?;
+    shop.stop().await?;
+    Ok(Run::Sold([intact, cut, raft]))
+}
+
+async fn leave_out(bench: &Bench, reason: &str) -> anyhow::Result<Effect> {
+    bench.pager.print(&paragraph(&format!("{} {reason}", bench.say(LEFT_OUT)))).await?;
+    conclude(bench, Effect::Seen, &[]).await
+}
+
+fn rows(sales: &[Sale], say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
+    let lock = |lock| match lock {
+        Lock::Granted => say(GRANTED),
+        Lock::Taken => say(TAKEN),
+        Lock::NotGranted => say(NOT_GRANTED),
+        Lock::Unknown => say(UNKNOWN),
+    };
+    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), say(TICKETS)]];
+    for ((name, _), sale) in SALES.into_iter().zip(sales) {
+        let tickets = sale.tickets.map_or(say(UNKNOWN), |tickets| tickets.to_string());
+        rows.push(vec![say(name), lock(sale.ana), lock(sale.ben), tickets]);
+    }
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sale_without_evidence_is_unknown() {
+        assert_eq!(rows(&[Sale::default()], |word| word[0].into())[1][1..], ["unknown"; 3]);
+    }
+
+    #[test]
+    fn the_pages_have_the_table_that_the_lab_requires() {
+        let pages = [include_str!("../../en/lab-04.md"), include_str!("../../es/lab-04.md")];
+        for (lang, page) in pages.into_iter().enumerate() {
+            for row in rows(&SALES.map(|(_, sale)| sale), |word| word[lang].into()) {
+                assert!(page.contains(&row.join(" | ")), "{row:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! One sale of the last seat during a failover. [`sell`] has the steps, which are the same for Redis and for Raft.
+//!
+//! Each step begins when the servers have reported the end of the step before it. So a slow computer cannot change the order.
+
+use std::time::Duration;
+
+use service_kit::CallError;
+use ticketing_types::Strategy;
+
+use super::SALE_MAX;
+use super::redis_pair::RedisPair;
+use super::shop::SeparateShop;
+use crate::bench::wait_until;
+
+/// What the lock service did with a buyer's request.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Lock {
+    Granted,
+    /// The other buyer has it.
+    Taken,
+    /// The leader has no majority.
+    NotGranted,
+    #[default]
+    Unknown,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Sale {
+    pub(super) ana: Lock,
+    pub(super) ben: Lock,
+    /// `None` if a request has no clear answer.
+    pub(super) tickets: Option<usize>,
+}
+
+impl Sale {
+    pub(super) fn is_known(&self) -> bool {
+        self.ana != Lock::Unknown && self.ben != Lock::Unknown && self.tickets.is_some()
+    }
+}
+
+/// The lock service of a sale.
+pub(super) enum Service<'a> {
+    Redis { pair: &'a mut RedisPair, loses_link: bool },
+    Raft { leader: u64 },
+}
+
+/// Runs a sale. Its result is unknown if it takes longer than [`SALE_MAX`].
+pub(super) async fn sell(shop: &SeparateShop, service: Service<'_>) -> anyhow::Result<Sale> {
+    tokio::time::timeout(SALE_MAX, steps(shop, service)).await.unwrap_or(Ok(Sale::default()))
+}
+
+async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<Sale> {
+    let plan = shop.last_seat(service.strategy()).await?;
+    let lock = format!("event/{}", plan.event_id(0));
+
+    // 1. The leader loses its link to the followers.
+    service.cut_link(shop).await?;
+
+    // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
+    let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
+    wait_until(async || Ok(ana.has_lock().await? || ana.has_ended())).await?;
+    let (ana_has_ended, holder) = (ana.has_ended(), service.lasting_holder(&lock).await?);
+
+    // 3. A follower takes over.
+    service.fail_over(shop).await?;
+
+    // 4. Ben asks. His instance may need a retry to find the new leader.
+    let ben = shop.ask(&plan, 1, SALE_MAX).await?;
+    let is_taken = async || service.has_kept(&lock, holder.as_deref()).await;
+    wait_until(async || {
+        ana.has_lock().await?; // keeps her waiting
+        Ok(ben.has_lock().await? || ben.has_ended() || is_taken().await?)
+    })
+    .await?;
+    let of_ben = match (ben.has_lock().await?, is_taken().await?) {
+        (true, false) => Lock::Granted,
+        (false, true) => Lock::Taken,
+        _ => Lock::Unknown,
+    };
+    let ana_has_lock = ana.has_lock().await? && holder.is_some();
+
+    // 5. Each buyer who has the lock writes.
+    let answers = [ana.finish().await?, ben.finish().await?];
+    let of_ana = match &answers[0] {
+        _ if ana_has_lock => Lock::Granted,
+        Err(error) if ana_has_ended && error.slug() == "lock-unavailable" => Lock::NotGranted,
+        _ => Lock::Unknown,
+    };
+    Ok(Sale { ana: of_ana, ben: of_ben, tickets: tickets(&answers) })
+}
+
+fn tickets(answers: &[Result<usize, CallError>]) -> Option<usize> {
+    let count = |answer: &Result<usize, CallError>| match answer {
+        Ok(tickets) => Some(*tickets),
+        Err(error) => matches!(error.slug(), "sold-out" | "lock-unavailable").then_some(0),
+    };
+    answers.iter().map(count).sum()
+}
+
+impl Service<'_> {
+    /// With both strategies, the database accepts every write.
+    fn strategy(&self) -> Strategy {
+        match self {
+            Self::Redis { .. } => Strategy::Redis,
+            Self::Raft { .. } => Strategy::RaftUnfenced,
+        }
+    }
+
+    async fn cut_link(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
+        match self {
+            Self::Redis { loses_link: false, .. } => {}
+            Self::Redis { pair, .. } => pair.cut_link().await,
+            // The followers are also cut off from each other. Otherwise they could elect a leader before Ana asks.
+            Self::Raft { .. } => {
+                for node in 1..=3 {
+                    shop.isolate(node).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fail_over(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
+        match self {
+            Self::Redis { pair, loses_link } => {
+                if !*loses_link {
+                    pair.wait_for_replica().await?;
+                }
+                pair.fail_over().await
+            }
+            Self::Raft { leader } => {
+                for follower in (1..=3).filter(|node| node != leader) {
+                    shop.reconnect(follower).await?;
+                }
+                shop.leader(Some(*leader)).await.map(drop)
+            }
+        }
+    }
+
+    /// Returns the holder that the old leader names, if its lock cannot expire during this sale.
+    async fn lasting_holder(&self, lock: &str) -> anyhow::Result<Option<String>> {
+        match self {
+            Self::Redis { pair, .. } => pair.holder_for(lock, SALE_MAX).await,
+            // Without a majority, a lock node does not even answer a read.
+            Self::Raft { .. } => Ok(None),
+        }
+    }
+
+    /// Whether the new leader has refused a request because this holder has the lock.
+    async fn has_kept(&self, lock: &str, holder: Option<&str>) -> anyhow::Result<bool> {
+        match (self, holder) {
+            (Self::Redis { pair, .. }, Some(holder)) => pair.has_kept(lock, holder).await,
+            _ => Ok(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_buyer_without_an_answer_may_have_a_ticket() {
+        let silent = CallError::Unknown { peer: "inventory", reason: "timeout".into() };
+        assert_eq!(tickets(&[Ok(1), Err(silent)]), None);
+        assert_eq!(tickets(&[Ok(1), Ok(1)]), Some(2));
+    }
+}

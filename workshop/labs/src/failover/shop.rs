@@ -1,0 +1,144 @@
+//! The shop of this experiment, and its two buyers.
+//!
+//! It is a separate process without the learner's variables, so it knows no Redis and no database but those of the lab.
+//! Ana and Ben each call their own instance of inventory: inside one instance, Ben would wait behind Ana without asking
+//! the lock service.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use buyers::{Plan, RunId, Shop, Tether};
+use reqwest::header::{HeaderMap, HeaderValue};
+use serde_json::{Value, json};
+use service_kit::breakpoints::Orders;
+use service_kit::{CallError, Peer, http_client};
+use ticketing_types::header::BREAKPOINTS;
+use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
+use ticketing_types::stepping::Step;
+use ticketing_types::{CallContext, Strategy};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::LOCK_TTL;
+use crate::bench::{instances_in, wait_until};
+
+/// With port 0, the system chooses a free one.
+const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --billing-ports=0,0 \
+                          --gateway-port=0 --lock-client-ports=0,0,0 --lock-peer-ports=0,0,0";
+const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Dropping it kills the shop.
+pub(super) struct SeparateShop {
+    process: Child,
+    shop: Shop,
+    door: Peer,
+}
+
+impl SeparateShop {
+    pub(super) async fn start(folder: &Path, redis_url: &str, tether: &Tether) -> anyhow::Result<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(FREE_PORTS.split(' ')).arg("--data-dir").arg(folder.join("shop"));
+        command.arg(format!("--session-ttl-ms={}", LOCK_TTL.as_millis()));
+        command.env_clear().envs([("REDIS_URL", redis_url), ("RUST_LOG", "off")]).stdout(Stdio::piped());
+        let mut process = tether.spawn(&mut command).context("cannot start a second shop")?;
+        let mut lines = BufReader::new(process.stdout.as_mut().context("stdout is a pipe")?).lines();
+        let url = loop {
+            let line = lines.next_line().await?.context("the second shop ended before it was ready")?;
+            if let Some(url) = line.strip_prefix("ready ") {
+                break url.to_owned();
+            }
+        };
+        let shop = Shop::new(&url)?;
+        Ok(Self { process, shop, door: Peer::new(&http_client(), "the second shop", &[url], TIMEOUT)? })
+    }
+
+    pub(super) async fn stop(mut self) -> anyhow::Result<()> {
+        Ok(self.process.kill().await?)
+    }
+
+    /// Creates an event with one seat.
+    pub(super) async fn last_seat(&self, strategy: Strategy) -> anyhow::Result<Plan> {
+        let plan = Plan { capacity: 1, storm: None, ..Plan::new(RunId::fresh(), strategy) };
+        self.shop.prepare(&plan).await?;
+        Ok(plan)
+    }
+
+    /// Lets buyer 0 or 1 ask for the seat. The request is retried for this long if the lock service cannot answer.
+    pub(super) async fn ask(&self, plan: &Plan, buyer: u32, retry_for: Duration) -> anyhow::Result<Buyer> {
+        let urls = instances_in(&self.topology().await?, "inventory");
+        let url =
+            urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
+        let inventory = Peer::new(&http_client(), "inventory", &[url], TIMEOUT)?;
+        let order = plan.burst_order(buyer);
+        let name = format!("inventory.{}", order.idempotency_key);
+        wait_at(&inventory, &name, Some("read")).await?;
+
+        let mut headers = HeaderMap::from(&CallContext::with_strategy(plan.strategy));
+        headers.insert(BREAKPOINTS, HeaderValue::from_str(&name)?);
+        let (peer, path) = (inventory.clone(), format!("/v1/holds/{}", order.idempotency_key));
+        let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
+        let request = tokio::spawn(async move {
+            peer.put(&path).json(&hold).context(headers).retry_for::<HoldView>(retry_for).await?;
+            Ok(peer.post(path + "/confirm").retry_for::<ConfirmedHold>(TIMEOUT).await?.body.tickets.len())
+        });
+        Ok(Buyer { inventory, name, request: AbortOnDropHandle::new(request) })
+    }
+
+    /// Waits until the lock cluster has a leader other than `old`, and returns it.
+    pub(super) async fn leader(&self, old: Option<u64>) -> anyhow::Result<u64> {
+        let found = std::sync::OnceLock::new();
+        let look = async || {
+            let leader = self.topology().await?["cluster"]["leader"].as_u64();
+            Ok(leader.is_some_and(|id| leader != old && found.set(id).is_ok()))
+        };
+        wait_until(look).await?;
+        found.into_inner().context("the lock cluster has elected no leader")
+    }
+
+    pub(super) async fn isolate(&self, node: u64) -> Result<(), CallError> {
+        let call = self.door.put(format!("/v1/faults/raft.peer/{node}"));
+        call.json(&json!({ "effect": "error=503" })).retry_for::<Value>(TIMEOUT).await.map(drop)
+    }
+
+    pub(super) async fn reconnect(&self, node: u64) -> Result<(), CallError> {
+        self.door.delete(format!("/v1/faults/raft.peer/{node}")).retry_for::<Value>(TIMEOUT).await.map(drop)
+    }
+
+    async fn topology(&self) -> Result<Value, CallError> {
+        Ok(self.door.get("/v1/topology").retry_for(TIMEOUT).await?.body)
+    }
+}
+
+/// A request for the seat. With the lock, it reads the stock, and then waits at a breakpoint before it writes.
+pub(super) struct Buyer {
+    inventory: Peer,
+    name: String,
+    request: AbortOnDropHandle<Result<usize, CallError>>,
+}
+
+impl Buyer {
+    /// Whether the request has got the lock, and has read that the seat is free. Each call renews the breakpoint.
+    pub(super) async fn has_lock(&self) -> anyhow::Result<bool> {
+        let step = wait_at(&self.inventory, &self.name, Some("read")).await?;
+        Ok(!self.has_ended() && matches!(step, Some(Step::ReadStock { available: 1, .. })))
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.request.is_finished()
+    }
+
+    /// Lets the request write. Returns the number of its tickets, or why it has none.
+    pub(super) async fn finish(self) -> anyhow::Result<Result<usize, CallError>> {
+        wait_at(&self.inventory, &self.name, None).await?;
+        Ok(self.request.await?)
+    }
+}
+
+/// Sets the breakpoint of a request. Returns the step behind which it waits.
+async fn wait_at(inventory: &Peer, name: &str, breakpoint: Option<&str>) -> Result<Option<Step>, CallError> {
+    let orders = Orders { wait_at: breakpoint.into_iter().map(Into::into).collect(), ..Orders::default() };
+    Ok(inventory.put(format!("/v1/breakpoints/{name}")).json(&orders).send().await?.body)
+}

@@ -1,0 +1,126 @@
+//! The second half of lab 7: with slow work between the read and the write, a lock saves work.
+//!
+//! The work is a delay at a fault point of inventory, and inventory counts each time that it runs. The delay travels in a
+//! header of the lab's purchases, so other buyers of the shop are not delayed.
+
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt as _, stream};
+use serde_json::Value;
+use ticketing_types::Strategy;
+
+use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
+use crate::lab::Effect;
+use crate::second_half::{conclude, heading, tell};
+use crate::terminal::time;
+use crate::words::{SOLD, TIME, UNKNOWN, Word, words};
+
+const POINT: &str = "inventory.critical-section";
+const WORK: &str = "delay=50ms";
+/// There is a seat for each buyer.
+const BUYERS: u32 = 20;
+
+/// The name of each sale, its strategy, and how many buyers come at once. Each differs from the one before it in one thing.
+const SALES: [(Word, Strategy, u32); 3] = [
+    (WITH_LOCK, Strategy::Raft, BUYERS),
+    (WITH_RETRY, Strategy::Optimistic, BUYERS),
+    (ONE_BY_ONE, Strategy::Optimistic, 1),
+];
+
+words! {
+    TITLE: "Second half: when is a lock worth it?", "Segunda parte: ¿cuándo vale la pena un bloqueo?";
+    SITUATION: "Now each sale reads the stock, makes a paid call of 50 ms to another company, and then writes. 20 buyers want 20 seats. With a lock (`raft`), they take turns. Without one (`optimistic`), a buyer starts again if the stock has changed since the read. How many calls does the shop pay for?",
+        "Ahora cada venta lee las existencias, hace una llamada de pago de 50 ms a otra empresa y después escribe. 20 compradores quieren 20 asientos. Con bloqueo (`raft`), se turnan. Sin él (`optimistic`), un comprador empieza de nuevo si las existencias cambiaron desde su lectura. ¿Cuántas llamadas paga la tienda?";
+    CALLS: "paid calls", "llamadas";
+    WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
+    WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
+    ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
+    WHY: "No seat is sold twice. But without the lock, many buyers make the call, only one can write, and the others call again. With the lock, they wait before the call. If buyers come one by one, the lock saves nothing.",
+        "Ningún asiento se vende dos veces. Pero sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Con bloqueo, esperan antes de llamar. Si llegan uno por uno, el bloqueo no ahorra nada.";
+    ROW_LOCK: "Inside one database, a row lock (`select … for update`) saves the same calls. But each buyer that waits for it occupies a connection, so the buyers of other events soon wait, too.",
+        "Dentro de una base de datos, un bloqueo de fila (`select … for update`) ahorra las mismas llamadas. Pero cada comprador que lo espera ocupa una conexión, y pronto esperan también los de otros eventos.";
+    SEAT_FIRST: "If the write does not need the answer of the call, use no lock. Take the seat first with Ana's `update`, then call, and return the seat if the call fails. Then all calls can run at the same time. This shop charges cards in that way.",
+        "Si la escritura no necesita la respuesta de la llamada, no uses bloqueo. Toma primero el asiento con el `update` de Ana, llama después, y devuélvelo si la llamada falla. Así todas las llamadas pueden ir a la vez. Esta tienda cobra de esa forma.";
+}
+
+struct Sale {
+    sold: i64,
+    /// `None` if an instance has not reported its count.
+    calls: Option<u64>,
+    took: Duration,
+}
+
+impl Sale {
+    /// Whether all seats were sold, with more calls than sales or with one call each.
+    fn shows(&self, repeated_calls: bool) -> bool {
+        let once = u64::from(BUYERS);
+        self.sold == i64::from(BUYERS)
+            && self.calls.is_some_and(|calls| if repeated_calls { calls > once } else { calls == once })
+    }
+}
+
+pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
+    heading(bench, TITLE).await?;
+    tell(bench, SITUATION).await?;
+    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS), bench.say(TIME)]];
+    let mut effect = Effect::Seen;
+    for (name, strategy, at_once) in SALES {
+        let repeats_calls = !strategy.takes_lock() && at_once > 1;
+        let mut sale = sell(bench, strategy, at_once).await?;
+        // On a busy computer, a lock can expire during the call.
+        for _ in 1..TRIES {
+            if !sale.shows(repeats_calls) {
+                sale = sell(bench, strategy, at_once).await?;
+            }
+        }
+        if !sale.shows(repeats_calls) {
+            effect = Effect::NotSeen;
+        }
+        let calls = sale.calls.map_or(bench.say(UNKNOWN), |calls| calls.to_string());
+        rows.push(vec![bench.say(name), sale.sold.to_string(), calls, time(sale.took)]);
+    }
+    bench.pager.let_read().await?;
+    bench.table(&rows).await?;
+    conclude(bench, effect, &[WHY, ROW_LOCK, SEAT_FIRST]).await
+}
+
+async fn sell(bench: &Bench, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
+    let mut plan = bench.sale(strategy, BUYERS).await?;
+    (plan.charge_strategy, plan.fault) = (Some(SAME_CHARGE_STRATEGY), Some(fault(POINT, WORK)?));
+    let (before, began) = (bench.faults().await?, Instant::now());
+    let buy = async |buyer| drop(bench.buy_to_the_end(&plan.burst_order(buyer)).await);
+    stream::iter(0..BUYERS).for_each_concurrent(at_once as usize, &buy).await;
+    let took = began.elapsed();
+    let sold = bench.audit(&plan).await?.sold;
+    Ok(Sale { sold, calls: calls_between(&before, &bench.faults().await?), took })
+}
+
+/// Returns how often the work ran between two answers of `GET /v1/faults`.
+fn calls_between(before: &Value, after: &Value) -> Option<u64> {
+    let count = |faults: &Value| {
+        let point = faults["points"].as_array()?.iter().find(|point| point["point"] == POINT)?;
+        point["fired"].as_u64()
+    };
+    // The sum lacks the instances that did not answer.
+    if before["unreachable"] != after["unreachable"] {
+        return None;
+    }
+    count(after)?.checked_sub(count(before)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_calls_are_unknown_if_an_instance_falls_silent_or_loses_its_count() {
+        let faults = |fired: u64, silent: &[&str]| json!({ "points": [{ "point": POINT, "fired": fired }], "unreachable": silent });
+        assert_eq!(calls_between(&faults(7, &[]), &faults(27, &[])), Some(20));
+        assert_eq!(calls_between(&faults(7, &[]), &faults(27, &["inventory-2"])), None);
+        assert_eq!(calls_between(&faults(7, &[]), &faults(3, &[])), None);
+        let unknown = Sale { sold: BUYERS.into(), calls: None, took: Duration::ZERO };
+        assert!(!unknown.shows(true) && !unknown.shows(false));
+    }
+}
