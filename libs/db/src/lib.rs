@@ -70,6 +70,7 @@ pub use db::{Db, Engine};
 pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, out_of_date, problem};
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;
+pub use postgres::connect_to_postgres;
 pub use sqlite::sqlite_url;
 pub use ticketing_migrations::Migrations;
 pub use tx::{Ended, Tx};

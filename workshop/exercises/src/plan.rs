@@ -24,7 +24,7 @@ pub enum Part {
 #[rustfmt::skip]
 pub const WHOLE: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
-    Lab(8), Exercise(2),
+    Lab(13), Lab(8), Exercise(2),
     Lab(4), Lab(5), Exercise(3), Exercise(4),
     Lab(12), Exercise(5),
     Lab(6), Exercise(6),
@@ -36,8 +36,10 @@ pub const WHOLE: &[Part] = &[
 #[rustfmt::skip]
 pub const SHORT: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
+    Lab(13),
     Lab(5), Exercise(3), Exercise(4),
-    Lab(12), Lab(6), Exercise(6), Worksheet,
+    Lab(12), Lab(6), Exercise(6),
+    Lab(7), Worksheet,
 ];
 
 impl Part {

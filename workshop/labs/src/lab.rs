@@ -5,15 +5,19 @@ use console::style;
 use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use crate::bench::{Bench, Stopped};
 use crate::page::Page;
 use crate::projector::Part;
 use crate::terminal::paragraph;
-use crate::{LabArgs, RightGuess, StartShop, cluster, keyboard, locks, money, options, paused, race, words};
+use crate::{
+    LabArgs, RightGuess, StartShop, cluster, failover, isolation, keyboard, locks, money, options, paused,
+    race, slow_work, words,
+};
 
 /// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two for the keys.
-const LAST_ROWS: usize = 5;
+pub(crate) const LAST_ROWS: usize = 5;
 
 /// Whether an experiment has shown what its page describes. A race does not happen every time.
 pub(crate) enum Effect {
@@ -44,6 +48,7 @@ pub(crate) async fn run(
     let (lang, page) = (args.lang, Page::read(number, args.lang));
     let (title, shows_log) = (title(number, &page, lang), number == 4);
     let bench = Bench::open(args, number == 10, start_shop).await?;
+    let tasks = TaskTracker::new();
     let lab = async {
         if plan::is_in_compose() {
             // `docker compose run` publishes no port, so a link would lead nowhere.
@@ -55,18 +60,26 @@ pub(crate) async fn run(
         bench.show(&title, &page, Part::Question).await?;
         let guess = if guess.is_none() && args.is_interactive() { ask(&page, lang).await } else { guess };
         bench.show(&title, &page, Part::Experiment { shows_log }).await?;
-        let right = play(number, &bench, &page).await?;
+        let right = play(number, &bench, &page, args, &tasks).await?;
         bench.show(&title, &page, Part::Result(right)).await?;
         let verdict = style(paragraph(&verdict(&page, guess, right, lang))).bold();
         bench.pager.print(&verdict.to_string()).await?;
         bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await?;
+        let effect = match (right, number) {
+            (None, _) => Effect::NotSeen,
+            (_, 4) => failover::redis_or_raft(&bench).await?,
+            (_, 7) => slow_work::lock_saves_calls(&bench).await?,
+            _ => Effect::Seen,
+        };
         outln!();
-        anyhow::Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
+        anyhow::Ok(effect)
     };
     let effect = stop.run_until_cancelled(lab).await;
     if let Err(error) = bench.close().await {
         errln!("{error:#}");
     }
+    tasks.close();
+    tasks.wait().await;
     effect.ok_or_else(|| anyhow!(Stopped(lang)))?
 }
 
@@ -80,8 +93,14 @@ async fn ask(page: &Page, lang: Lang) -> Option<usize> {
     }
 }
 
-/// Runs the experiment, and prints its result.
-async fn play(number: usize, bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
+/// Runs the experiment, and prints its result. Work that must clean up after Ctrl-C runs in `tasks`.
+async fn play(
+    number: usize,
+    bench: &Bench,
+    page: &Page,
+    args: &LabArgs,
+    tasks: &TaskTracker,
+) -> anyhow::Result<RightGuess> {
     match number {
         1 => race::no_lock(bench).await,
         2 => race::mutex(bench).await,
@@ -95,6 +114,7 @@ async fn play(number: usize, bench: &Bench, page: &Page) -> anyhow::Result<Right
         10 => money::crash(bench).await,
         11 => locks::holder_killed(bench).await,
         12 => money::double_click(bench).await,
+        13 => isolation::transactions(bench, &args.database, tasks).await,
         _ => bail!("lab {number} has a page and no experiment"),
     }
 }

@@ -16,11 +16,14 @@
 //! | `projector` | what the shop's page and the phones show of a lab |
 //! | `stepper` | runs a purchase step by step |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
-//! | `race`, `cluster`, `paused`, `money`, `locks` | the labs |
+//! | `race`, `cluster`, `paused`, `money`, `locks`, `isolation` | the labs |
+//! | `failover`, `slow_work`, `second_half` | the second experiments of labs 4 and 7, and how they are printed |
 //! | `orders` | the race of lab 1 as a small model |
 
 mod bench;
 mod cluster;
+mod failover;
+mod isolation;
 mod keyboard;
 mod lab;
 mod locks;
@@ -33,6 +36,8 @@ mod pager;
 mod paused;
 mod projector;
 mod race;
+mod second_half;
+mod slow_work;
 mod stepper;
 mod terminal;
 mod words;
@@ -47,6 +52,7 @@ use exercises::{Lang, plan, tr};
 use kit_output::{errln, out, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
+use isolation::DatabaseArgs;
 use lab::Effect;
 pub use own_shop::{OwnShop, StartShop};
 use page::Page;
@@ -86,6 +92,10 @@ pub struct LabArgs {
     )]
     lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
 
+    /// The database of lab 13.
+    #[command(flatten)]
+    database: DatabaseArgs,
+
     /// Your guess: a letter such as B, or its number [default: asks for it in a terminal]
     #[arg(long, env = "LAB_GUESS", value_name = "LETTER")]
     guess: Option<String>,
@@ -108,8 +118,8 @@ pub struct LabArgs {
 }
 
 impl LabArgs {
-    fn for_workshop(lang: Lang) -> Self {
-        Self { lang, is_in_workshop: true, ..service_kit::args::defaults() }
+    fn for_workshop(lang: Lang, database: DatabaseArgs) -> Self {
+        Self { lang, database, is_in_workshop: true, ..service_kit::args::defaults() }
     }
 
     fn is_interactive(&self) -> bool {

@@ -18,13 +18,13 @@ macro_rules! pages {
 
 static PAGES: [[&str; 2]; LABS] = pages!(
     "lab-01.md" "lab-02.md" "lab-03.md" "lab-04.md" "lab-05.md" "lab-06.md" "lab-07.md" "lab-08.md" "lab-09.md"
-    "lab-10.md" "lab-11.md" "lab-12.md"
+    "lab-10.md" "lab-11.md" "lab-12.md" "lab-13.md"
 );
 
 const WORKSHEET: [&str; 2] = [include_str!("../en/worksheet.md"), include_str!("../es/worksheet.md")];
 
 /// The number of labs.
-pub(crate) const LABS: usize = 12;
+pub(crate) const LABS: usize = 13;
 
 /// The parts of a page that the program prints.
 pub(crate) struct Page {

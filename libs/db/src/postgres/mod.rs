@@ -172,6 +172,15 @@ impl PostgresDb {
     }
 }
 
+/// Opens one connection to a database that exists, and creates nothing in it. The session has the settings of the shop.
+///
+/// # Errors
+/// The URL is wrong or names a pooler, or none of its hosts accepts writes. The message has no password.
+pub async fn connect_to_postgres(url: &str) -> anyhow::Result<PgConnection> {
+    let hosts = Hosts::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+    Ok(hosts.connect().await?)
+}
+
 pub(crate) fn is_readable(url: &str) -> bool {
     postgres_url::keywords(url).is_ok()
 }

@@ -8,13 +8,19 @@ use kit_output::outln;
 use super::screen::{Input, Move, Step};
 use super::view::View;
 use crate::bench::Stopped;
+use crate::isolation::DatabaseArgs;
 use crate::lab::{self, Effect};
 use crate::page::Page;
 use crate::terminal::paragraph;
 use crate::{LabArgs, StartShop, keyboard, options, words};
 
 /// Runs a lab. It gets its tick if the experiment shows its effect, whatever the learner has guessed.
-pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartShop) -> anyhow::Result<Move> {
+pub(super) async fn show(
+    mut step: Step<'_>,
+    number: usize,
+    database: &DatabaseArgs,
+    start_shop: StartShop,
+) -> anyhow::Result<Move> {
     let (lang, screen) = (step.progress.lang(), step.screen);
     let page = Page::read(number, lang);
     let view = || View {
@@ -40,7 +46,8 @@ pub(super) async fn show(mut step: Step<'_>, number: usize, start_shop: StartSho
         Break(next) => return Ok(next),
     };
     outln!();
-    let effect = lab::run(number, guess, &LabArgs::for_workshop(lang), start_shop, &screen.stop).await;
+    let args = LabArgs::for_workshop(lang, database.clone());
+    let effect = lab::run(number, guess, &args, start_shop, &screen.stop).await;
     let again = tr!(lang, "Enter try again · s skip", "Enter repetir · s saltar");
     let (keys, at_enter) = match effect {
         Ok(Effect::Seen) => {

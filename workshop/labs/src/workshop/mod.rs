@@ -30,6 +30,7 @@ use kit_output::{errln, outln};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use crate::isolation::DatabaseArgs;
 use crate::terminal::paragraph;
 use crate::{COULD_NOT_RUN, StartShop};
 use folder::Folder;
@@ -55,6 +56,10 @@ pub struct WorkshopArgs {
     #[arg(long, env = "EXERCISE_TIMEOUT", default_value = "10s", value_name = "TIME")]
     #[arg(value_parser = exercises::parse_timeout)]
     timeout: Duration,
+
+    /// The database of lab 13. It is not saved with the progress, because its URL can have a password.
+    #[command(flatten)]
+    database: DatabaseArgs,
 }
 
 impl WorkshopArgs {
@@ -92,7 +97,7 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
         return Ok(());
     }
     let Some(language) = welcome::language(&screen, &folder, &mut progress).await else { return Ok(()) };
-    lead(&screen, &folder, &mut progress, language, args.timeout, start_shop).await?;
+    lead(&screen, &folder, &mut progress, language, args, start_shop).await?;
     let goodbye = tr!(
         progress.lang(),
         "Your progress is saved. To continue, run this in the same folder:",
@@ -108,7 +113,7 @@ async fn lead(
     folder: &Folder,
     progress: &mut Progress,
     language: Language,
-    timeout: Duration,
+    args: &WorkshopArgs,
     start_shop: StartShop,
 ) -> anyhow::Result<()> {
     let mut next = Move::Path;
@@ -119,8 +124,8 @@ async fn lead(
         next = match (next, part) {
             (Move::Quit, _) => return Ok(()),
             (Move::Path, _) => path::show(screen, step.progress).await,
-            (_, Part::Lab(number)) => lab::show(step, number, start_shop).await?,
-            (_, Part::Exercise(number)) => exercise::show(step, number, language, timeout).await?,
+            (_, Part::Lab(number)) => lab::show(step, number, &args.database, start_shop).await?,
+            (_, Part::Exercise(number)) => exercise::show(step, number, language, args.timeout).await?,
             (_, Part::Worksheet) => worksheet::show(step).await?,
         };
         match next {

@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn a_damaged_line_costs_no_other_line() {
         for line in
-            ["done: lab 13", "done: worksheet", "at: exercise 0", "language: cobol", "\0\0", "<<<<<<<"]
+            ["done: lab 99", "done: worksheet", "at: exercise 0", "language: cobol", "\0\0", "<<<<<<<"]
         {
             let saved = Progress::parse(&FILE.replace("plan:", &format!("{line}\nplan:")));
             assert_eq!((saved.progress.to_string().as_str(), saved.is_damaged), (FILE, true), "{line}");

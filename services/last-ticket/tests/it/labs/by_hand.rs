@@ -7,7 +7,7 @@ use tokio::process::Command;
 use super::{TOKENS, guarded_shop, lab};
 use crate::support::AllInOne;
 
-/// Each lab, and what its block prints. The last two disturb the lock cluster.
+/// Each lab, and what its block prints. The last two disturb the lock cluster. `isolation.rs` runs that of lab 13.
 const BLOCKS: [(&str, &[&str]); 12] = [
     ("1", &["none: sold ", "raft: sold 10 of 10"]),
     ("2", &["instances 1: held 10\n", "instances 2: held "]),
@@ -66,7 +66,7 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
 }
 
 /// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
-fn block(number: &str, shop: &AllInOne, url: &str) -> Command {
+pub(super) fn block(number: &str, shop: &AllInOne, url: &str) -> Command {
     let script = String::from_utf8(lab(&[number, "--commands"]).stdout).unwrap();
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
     let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();

@@ -1,6 +1,8 @@
 //! The labs of the workshop, as a learner runs them: each must show its effect.
 
 mod by_hand;
+mod failover;
+mod isolation;
 mod learner;
 mod panel;
 mod stopped;
@@ -23,6 +25,9 @@ const TOKENS: [(&str, &str); 2] = [
     ("PRESENTER_TOKEN", "the-token-of-the-presenter"),
     ("LOCK_CLIENT_TOKEN", "the-token-of-the-lock-clients"),
 ];
+
+/// Lab 4 then leaves out its second half, which `failover.rs` tests.
+const WITHOUT_REDIS: (&str, &str) = ("PATH", "/nonexistent");
 
 /// Returns a shop that requires both tokens, and its URL.
 async fn guarded_shop() -> (AllInOne, String) {
@@ -48,7 +53,12 @@ fn lab(args: &[&str]) -> Output {
 /// Runs a lab, and returns what it printed, with one space between the words.
 #[track_caller]
 fn shows_its_effect(args: &[&str]) -> String {
-    let run = lab(&[args, &["--no-pause"]].concat());
+    shows_its_effect_with(args, &[])
+}
+
+#[track_caller]
+fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
+    let run = command(args).arg("--no-pause").envs(variables.iter().copied()).output().unwrap();
     let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     eprintln!("{said}\n{errors}");
     assert_eq!(run.status.code(), Some(0));
@@ -109,9 +119,12 @@ async fn lab_3_sells_every_seat_once_with_a_shared_lock() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader() {
     let (shop, url) = guarded_shop().await;
-    let lab = tokio::task::spawn_blocking(move || shows_its_effect(&["4", "--target", &url]));
+    let lab = move || shows_its_effect_with(&["4", "--target", &url], &[WITHOUT_REDIS]);
+    let lab = tokio::task::spawn_blocking(lab);
     page_receives(&shop, r#""shows_log":true"#).await;
-    assert!(lab.await.unwrap().contains("The right answer is B: a short wait, and then a ticket."));
+    let said = lab.await.unwrap();
+    assert!(said.contains("The right answer is B: a short wait, and then a ticket."));
+    assert!(said.contains("Left out: the second half") && said.contains("install redis-server"));
     page_receives(&shop, r#""shows_log":false"#).await;
     shop.stop().await;
 }
@@ -193,10 +206,13 @@ fn lab_6_charges_twice_without_a_stable_key() {
 
 #[thorough::only]
 #[test]
-fn lab_7_sells_without_a_lock_cluster_and_completes_the_unanswered_purchase_later() {
+fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     let said = shows_its_effect(&["7"]);
     assert!(said.contains("no answer 1 the nodes reconnect 2 Ben tries again ticket 2"));
     assert!(said.contains("The right answer is C: only the one with the condition."));
+    assert!(said.contains("time lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 "));
+    let calls = said.split("no lock, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
+    assert!(calls.parse::<u32>().unwrap() > 20);
 }
 
 #[thorough::only]
@@ -263,7 +279,7 @@ fn under_cargo_run_the_next_command_also_uses_cargo() {
 
 #[test]
 fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
-    for number in ["0", "13", "race"] {
+    for number in ["0", "99", "race"] {
         let run = lab(&[number]);
         assert_eq!(run.status.code(), Some(3), "{number}");
         let said = String::from_utf8_lossy(&run.stderr);
@@ -274,7 +290,7 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
     }
     let list = lab(&[]);
     assert_eq!(list.status.code(), Some(0));
-    assert!(String::from_utf8_lossy(&list.stdout).contains(" 12  "));
+    assert!(String::from_utf8_lossy(&list.stdout).contains(" 13  "));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,8 +15,8 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
         let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang", lang]);
         learner.sees("A. Python").await;
         assert!(learner.enters("a", "→ ·  1").await.lines().nth(2).unwrap().contains("·  2"));
-        learner.enters("m", "· 20").await;
-        for lab in 1..=12 {
+        learner.enters("m", "· 21").await;
+        for lab in 1..=13 {
             let question = learner.enters(&format!("lab {lab}"), "B. ").await;
             assert!(!question.contains("[m]"), "{question}");
             learner.enters("l", "→").await;
@@ -36,7 +36,7 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
             assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
             learner.enters("l", "→").await;
         }
-        learner.enters("20", ".md").await;
+        learner.enters("21", ".md").await;
     }
 }
 
@@ -46,7 +46,7 @@ async fn a_long_lab_waits_before_its_text_leaves_a_panel() {
     let Some(folder) = folder() else { return };
     let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang=es", "--language=py"]);
     learner.sees("").await;
-    for lab in [1, 5] {
+    for lab in [1, 5, 7] {
         learner.enters(&format!("lab {lab}"), "").await;
         take_lab(&mut learner, folder.path(), lab, "c").await;
         learner.enters("l", "").await;
@@ -82,7 +82,7 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     learner.enters("4", "Edit my-workshop/01-race.py").await;
     assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
     learner.enters("l", "").await;
-    learner.enters("20", "my-workshop/my-service.md").await;
+    learner.enters("21", "my-workshop/my-service.md").await;
     assert!(read(folder, "my-service.md").contains("\ndocker compose run --rm workshop loadtest race"));
     learner.types("q\n").await;
     assert!(learner.ends_with(0).await.ends_with("  docker compose run --rm workshop\r\n"));
@@ -91,7 +91,7 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
 #[thorough::only]
 #[test]
 fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
-    let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE]).output().unwrap();
+    let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();
     let said = String::from_utf8_lossy(&run.stdout);
     assert_eq!(said.matches("committed up to").count(), 2, "{run:?}");
     assert!(!said.contains("http://") && !said.contains("null"), "{said}");

@@ -42,8 +42,9 @@ pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize
     while !screen.ends_with("> ") {
         screen += &learner.enters("", "").await;
     }
-    let is_seen = screen.contains("Your guess was") || screen.contains("certaste");
-    assert!(is_seen || screen.contains("its effect") || screen.contains("su efecto"), "{screen}");
+    // The second half of a lab can miss its effect after the guess was judged.
+    let is_seen = !screen.contains("its effect") && !screen.contains("su efecto");
+    assert!(!is_seen || screen.contains("Your guess was") || screen.contains("certaste"), "{screen}");
     assert_eq!(read(folder, PROGRESS).contains(&format!("done: lab {number}\n")), is_seen, "{screen}");
     learner.enters(if is_seen { "" } else { "s" }, "").await
 }
@@ -57,8 +58,8 @@ async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [
     learner.enters("a", "→ ·  1").await;
     for (labs, exercise, exit, step) in [
         (&[1, 2, 3][..], "01-race", "q\n", 4),
-        (&[8], "02-released-early", CTRL_C, 6),
-        (&[4, 5], "03-paused-holder", END_OF_INPUT, 9),
+        (&[13, 8], "02-released-early", CTRL_C, 7),
+        (&[4, 5], "03-paused-holder", END_OF_INPUT, 10),
     ] {
         let mut screen = learner.enters("", "").await;
         for (number, guess) in labs.iter().zip(["C", "b", "2"]) {
@@ -101,20 +102,20 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     let mut learner = Learner::starts(folder, "es_MX", &[]);
     learner.sees("JavaScript (necesita node").await;
     learner.enters("d", "A, B o C").await;
-    learner.enters("js", "0 de 19").await;
-    learner.enters("21", "no tiene ese paso").await;
+    learner.enters("js", "0 de 20").await;
+    learner.enters("22", "no tiene ese paso").await;
     learner.enters("Lab 12", "B. 98 €").await;
     learner.enters("x", "Escribe la letra").await;
     let exercise = take_lab(&mut learner, folder, 12, "b").await;
     assert!(exercise.contains("Instala Node.js") && exercise.contains("--language"), "{exercise}");
-    learner.enters("s", "paso 13 de 20").await;
-    learner.enters("<", "paso 12 de 20").await;
+    learner.enters("s", "paso 14 de 21").await;
+    learner.enters("<", "paso 13 de 21").await;
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
     let done = usize::from(read(folder, PROGRESS).contains("done: lab 12\n"));
-    learner.enters("l", &format!("{done} de 19")).await;
-    learner.enters("Paso 20", &format!("pendientes: {}", 19 - done)).await;
+    learner.enters("l", &format!("{done} de 20")).await;
+    learner.enters("Paso 21", &format!("pendientes: {}", 20 - done)).await;
     assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
-    learner.enters("", "paso 1 de 20").await;
+    learner.enters("", "paso 1 de 21").await;
 
     assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("already running"));
 }
@@ -127,7 +128,7 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     solve(folder, "01-race");
     learner.sees("solved:").await;
     programs_end(folder).await;
-    assert!(read(folder, PROGRESS).ends_with("at: lab 8\ndone: exercise 1\n"));
+    assert!(read(folder, PROGRESS).ends_with("at: lab 13\ndone: exercise 1\n"));
 
     save(folder, "01-race.py", "(");
     learner.sees("for your earlier solution").await;
@@ -217,14 +218,14 @@ async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_fla
     let mut learner = Learner::starts(folder, "C", &["--lang=es", "--language=py", "--plan=short"]);
     learner.sees("").await;
     learner.enters("4", "Abre my-workshop/01-race.py").await;
-    assert!(without_a_terminal(folder).contains("0 de 10"));
+    assert!(without_a_terminal(folder).contains("0 de 12"));
 }
 
 #[test]
 fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let said = without_a_terminal(folder.path());
-    assert!(said.contains("0 of 19") && said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
+    assert!(said.contains("0 of 20") && said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
 }
 
