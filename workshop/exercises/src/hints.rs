@@ -67,9 +67,11 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
         ],
         [
             "`lock` returns a fencing token, a number that grows with each holder. Send it with `write`. \
-             If the shop refuses the write, begin again with `lock`.",
+             If the shop refuses the write, begin again with `lock`. Exercise 4 shows why the token alone is \
+             not enough.",
             "`lock` devuelve un fencing token, un número que crece con cada titular. Envíalo con `write`. \
-             Si la tienda rechaza la escritura, empieza otra vez con `lock`.",
+             Si la tienda rechaza la escritura, empieza otra vez con `lock`. El ejercicio 4 muestra por qué el \
+             token solo no basta.",
         ],
     ],
     // 4. The paused holder who writes first
