@@ -6,6 +6,7 @@ mod bad_input;
 mod endings;
 mod events;
 mod holds;
+mod isolation;
 mod races;
 mod raft;
 mod shop;

@@ -21,10 +21,10 @@ async fn on_postgres_too_the_guarded_sell_every_seat_once_and_the_others_oversel
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
-    for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
+    for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic, Strategy::Serializable] {
         sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
-    for strategy in [Strategy::None, Strategy::Process] {
+    for strategy in [Strategy::None, Strategy::Process, Strategy::Transaction] {
         oversells(&shop.door, strategy).await;
     }
     shop.stop().await;

@@ -1,0 +1,112 @@
+//! `transaction` and `serializable`: the same statements at two isolation levels of PostgreSQL.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::json;
+use sqlx::Connection as _;
+use testkit::Breakpoint;
+use ticketing_types::Strategy::{self, Atomic, Optimistic, Row, Serializable, Transaction};
+
+use crate::shop::{Reply, SECTION, Shop, cart, outcomes};
+
+/// Ana reads, `other` takes a seat, and then Ana writes.
+async fn after_an_outdated_read(
+    shop: &Shop,
+    event: &str,
+    strategy: Strategy,
+    other: (&str, Strategy),
+) -> Reply {
+    let stop = Breakpoint::at(&shop.urls, SECTION).await;
+    let ana = shop.place_behind(&stop, 0, &format!("{event}-1"), &cart("ana", &[(event, 1)]), strategy);
+    stop.reached_by(1).await;
+    shop.place(1, &format!("{event}-2"), &cart(other.0, &[(event, 1)]), other.1).await.is(201);
+    stop.release().await;
+    ana.await.expect("no panic")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_uses() {
+    let Some(db) = testkit::postgres().await else { return };
+    let shop = Shop::open(&db, 2).await;
+    shop.event("twice", 1).await;
+    after_an_outdated_read(&shop, "twice", Transaction, ("ben", Transaction)).await.is(201);
+    assert_eq!(shop.stock("twice").await.held, 2);
+
+    for other in [Serializable, Atomic, Optimistic, Row] {
+        let [last, two, limited] = ["last", "two", "limited"].map(|name| format!("{name}-{other}"));
+        shop.event(&last, 1).await;
+        after_an_outdated_read(&shop, &last, Serializable, ("ben", other)).await.is_problem(409, "sold-out");
+        shop.event(&two, 2).await;
+        after_an_outdated_read(&shop, &two, Serializable, ("ben", other)).await.is(201);
+        shop.stock(&two).await.adds_up();
+        shop.event_with(json!({ "id": limited, "capacity": 5, "max_per_buyer": 1 })).await;
+        after_an_outdated_read(&shop, &limited, Serializable, ("ana", other))
+            .await
+            .is_problem(422, "limit-reached");
+    }
+    shop.close().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_presenter_may_talk_for_longer_than_the_limits_of_a_transaction_and_its_retries() {
+    let Some(db) = testkit::postgres().await else { return };
+    let shop = Shop::open_with(&db, 1, |config| config.guard.lock_wait = Duration::from_secs(4)).await;
+    shop.event("gala", 2).await;
+    let stop = Breakpoint::at(&shop.urls, SECTION).await;
+    let buyers = ["ana", "ben"]
+        .map(|name| shop.place_behind(&stop, 0, name, &cart(name, &[("gala", 1)]), Serializable));
+    stop.reached_by(2).await;
+    tokio::time::sleep(Duration::from_millis(5100)).await;
+    stop.release().await;
+    for reply in join_all(buyers).await {
+        reply.expect("no panic").is(201);
+    }
+    shop.stock("gala").await.adds_up();
+    shop.close().await;
+}
+
+/// PostgreSQL refuses a read or a commit only in rare orders, so a function raises the error here.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn serializable_also_begins_again_after_a_refused_read_or_commit() {
+    const REFUSE_TWICE: &str = "
+        create sequence reads; create sequence commits;
+        create function refuse_first(calls regclass) returns boolean language plpgsql as $$ begin
+            if current_setting('transaction_isolation') = 'serializable' then
+                if nextval(calls) = 1 then raise serialization_failure; end if;
+            end if;
+            return true;
+        end $$;
+        create function at_commit() returns trigger language plpgsql as $$ begin
+            perform refuse_first('commits'); return null;
+        end $$;
+        create constraint trigger at_commit after insert on hold initially deferred for each row execute function at_commit();
+        alter table event rename to stored_event;
+        create view event as select * from stored_event where refuse_first('reads')";
+    let Some(db) = testkit::postgres().await else { return };
+    let shop = Shop::open(&db, 1).await;
+    shop.event("gala", 1).await;
+    let mut connection = sqlx_postgres::PgConnection::connect(db.url()).await.expect("a connection");
+    sqlx::raw_sql(REFUSE_TWICE).execute(&mut connection).await.expect("it runs");
+
+    shop.place(0, "ana", &cart("ana", &[("gala", 1)]), Serializable).await.is(201);
+    let commits = sqlx::query_scalar::<_, i64>("select last_value from commits").fetch_one(&mut connection);
+    assert_eq!(commits.await.expect("a number"), 2);
+    shop.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn under_serializable_the_copies_of_a_request_are_one_hold() {
+    let Some(db) = testkit::postgres().await else { return };
+    let shop = Shop::open(&db, 2).await;
+    shop.event("gala", 5).await;
+    let (stop, wish) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ana", &[("gala", 2)]));
+    let copies = [0, 1].map(|at| shop.place_behind(&stop, at, "ana", &wish, Serializable));
+    stop.reached_by(2).await;
+    stop.release().await;
+    let replies: Vec<_> = join_all(copies).await.into_iter().flatten().collect();
+    assert_eq!(outcomes(&replies), [("200".to_owned(), 1), ("201".to_owned(), 1)].into());
+    assert_eq!(shop.stock("gala").await.available, 3);
+    shop.close().await;
+}
