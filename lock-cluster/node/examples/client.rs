@@ -43,8 +43,13 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
 }
 
 /// A lock alone does not stop a process that was paused for a minute from writing when it continues. So every write
-/// carries the token, and the storage refuses one that is lower than what it has seen:
-/// `update report set …, fencing_token = $1 where id = $2 and fencing_token <= $1`.
+/// checks the token. That process can also write between our read and our write, so the write also checks the version
+/// that was read. For the seats of an event (docs/fencing.md explains it):
+///
+/// ```sql
+/// update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
+/// where event_id = $event_id and fencing_token <= $token and version = $version_read
+/// ```
 async fn work(fencing_token: u64) {
     println!("working, with fencing token {fencing_token}");
 }

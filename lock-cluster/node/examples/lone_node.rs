@@ -30,7 +30,7 @@ pub(crate) async fn run(data_dir: &Path) -> anyhow::Result<u64> {
     let grant = client.acquire(&["report/2026".to_owned()], Duration::from_secs(10)).await?;
     let token = grant.fencing_token();
     println!("held, with fencing token {token}");
-    // … the work, whose every write says `… and fencing_token <= {token}` …
+    // Do the work here. Each write must check the token and the version that was read: `client.rs` has the SQL.
     grant.release().await?;
 
     client.close().await;

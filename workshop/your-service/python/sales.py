@@ -65,19 +65,20 @@ class Shop:
         #    an earlier holder could still write between our read and our write.
         if grant:
             with self.transaction() as db:
-                if db.execute("update stock set token = :token where token < :token", {"token": token}).rowcount == 0:
+                claim = "update stock set token = :token where id = 1 and token < :token"
+                if db.execute(claim, {"token": token}).rowcount == 0:
                     raise LockLost
 
         # 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
         with self.transaction() as db:
-            read = "select (select id from ticket where buyer = ? and key = ?), seats from stock"
+            read = "select (select id from ticket where buyer = ? and key = ?), seats from stock where id = 1"
             earlier, seats = db.execute(read, (buyer, key)).fetchone()
         if earlier is not None:
             return int(earlier)
         if seats == 0:
             raise SoldOut
 
-        # 3. Work. This stands for what does not fit into one statement, such as asking another service for a price.
+        # 3. Work. This stands for slow work between the read and the write, such as asking another service for a price.
         time.sleep(0.005)
         # This check only saves work. It protects nothing, because a pause can begin right after it.
         if grant and grant.is_lost():
@@ -86,7 +87,7 @@ class Shop:
 
         # 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
         with self.transaction() as db:
-            write = "update stock set seats = :seats where token = :token or :token is null"
+            write = "update stock set seats = :seats where id = 1 and (token = :token or :token is null)"
             if db.execute(write, {"seats": seats - 1, "token": token}).rowcount == 1:
                 db.execute("insert into ticket (buyer, key) values (?, ?)", (buyer, key))
                 return int(db.execute("select last_insert_rowid()").fetchone()[0])

@@ -7,6 +7,7 @@ mod groups;
 mod names;
 mod outages;
 mod passwords;
+mod recipes;
 mod relay;
 mod servers;
 mod settings;

@@ -65,15 +65,16 @@ impl Shop {
         // 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step 4 stored it,
         //    an earlier holder could still write between our read and our write.
         if let Some(token) = token {
-            let claim = sqlx::query("update stock set token = $1 where token < $1").bind(token);
+            let claim = sqlx::query("update stock set token = $1 where id = 1 and token < $1").bind(token);
             if claim.execute(&self.db).await?.rows_affected() == 0 {
                 return Ok(Outcome::LockLost);
             }
         }
 
         // 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
-        let read =
-            sqlx::query_as("select (select id from ticket where buyer = $1 and key = $2), seats from stock");
+        let read = sqlx::query_as(
+            "select (select id from ticket where buyer = $1 and key = $2), seats from stock where id = 1",
+        );
         let (earlier, seats): (Option<i64>, i64) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
         if let Some(id) = earlier {
             return Ok(Outcome::Ticket(id));
@@ -82,7 +83,7 @@ impl Shop {
             return Ok(Outcome::SoldOut);
         }
 
-        // 3. Work. This stands for what does not fit into one statement, such as asking another service for a price.
+        // 3. Work. This stands for slow work between the read and the write, such as asking another service for a price.
         tokio::time::sleep(Duration::from_millis(5)).await;
         // This check only saves work. It protects nothing, because a pause can begin right after it.
         if grant.is_some_and(Grant::is_lost) {
@@ -92,7 +93,7 @@ impl Shop {
 
         // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
         let mut transaction = self.db.begin().await?;
-        let write = sqlx::query("update stock set seats = $1 where token = $2 or $2 is null");
+        let write = sqlx::query("update stock set seats = $1 where id = 1 and (token = $2 or $2 is null)");
         if write.bind(seats - 1).bind(token).execute(&mut *transaction).await?.rows_affected() == 0 {
             transaction.rollback().await?;
             println!("refused the late write of {buyer:?} with token {}", token.unwrap_or(0));
