@@ -1,12 +1,14 @@
 //! Lets [goose](https://book.goose.rs) send purchases. goose calls one run of its virtual users an *attack*.
 //!
 //! goose starts the users, sends their requests and counts them. [`Purchases`] keeps each answer for the judge. [`burst`]
-//! is the attack in which all buyers send at the same moment; `loadtest sale` has its own.
+//! is the attack in which all buyers send at the same moment, and in [`one_by_one`] they arrive steadily. `loadtest sale` has
+//! its own attack.
 
 use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use buyers::failover::Arrivals;
 use buyers::{Answer, Burst, Order, Phase, Plan, Progress, Record, Shop};
 use goose::client::GooseClientBuilder;
 use goose::config::GooseConfiguration;
@@ -90,12 +92,34 @@ pub(crate) async fn burst(
     progress: &Progress,
 ) -> anyhow::Result<(Burst, u64)> {
     buyers::burst::line_up(shop, plan).await;
+    send_crowd(shop, plan, retry_for, progress, None).await
+}
+
+/// Like [`burst`], but each buyer waits for its arrival.
+pub(crate) async fn one_by_one(
+    shop: &Shop,
+    plan: &Plan,
+    retry_for: Duration,
+    progress: &Progress,
+    arrivals: Arc<Arrivals>,
+) -> anyhow::Result<(Burst, u64)> {
+    send_crowd(shop, plan, retry_for, progress, Some(arrivals)).await
+}
+
+async fn send_crowd(
+    shop: &Shop,
+    plan: &Plan,
+    retry_for: Duration,
+    progress: &Progress,
+    arrivals: Option<Arc<Arrivals>>,
+) -> anyhow::Result<(Burst, u64)> {
     let orders = plan.burst_orders();
     let users = orders.len();
     progress.enter(Phase::Burst, users as u64);
     let crowd = Arc::new(Crowd {
         orders,
         start: Barrier::new(users),
+        arrivals,
         retry_for,
         progress: progress.clone(),
         purchases: Purchases::new(shop, plan.request_timeout),
@@ -122,6 +146,7 @@ struct Crowd {
     /// One for each user.
     orders: Vec<Order>,
     start: Barrier,
+    arrivals: Option<Arc<Arrivals>>,
     retry_for: Duration,
     progress: Progress,
     purchases: Purchases,
@@ -132,6 +157,10 @@ impl Crowd {
         let order = &self.orders[user.weighted_users_index];
         // goose starts its users one after the other.
         self.start.wait().await;
+        if let Some(arrivals) = &self.arrivals {
+            let first = arrivals.wait().await;
+            self.purchases.first_sent.get_or_init(|| first);
+        }
         let begun = Instant::now();
         for attempt in 0.. {
             let answer = self.purchases.send(user, order, attempt).await?;

@@ -37,7 +37,7 @@ pub struct Args {
 /// The measurements.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run five experiments with goose, without and with the locks
+    /// Run six experiments with goose, without and with the locks
     ///
     /// With --script, it runs a k6 script with each strategy instead.
     #[command(after_help = COMPARE_HELP)]
@@ -183,7 +183,7 @@ pub enum Measurement {
 
 const COMPARE_HELP: &str = "\
 Examples:
-  Five experiments, with five rounds of each side:
+  All experiments, with five rounds of each race:
     loadtest compare
   Every strategy whose server or database is there:
     loadtest compare --strategies all
@@ -227,8 +227,18 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
     pub quick: bool,
 
-    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder; or `all`. With
-    /// --strategies or --no-storm, the default is last-tickets
+    /// Print the counts and the speeds of each side, in place of one line per experiment. This is the default with
+    /// --strategies, and a pipe or a file always gets them
+    #[arg(
+        long,
+        env = "LOADTEST_DETAILS",
+        default_value_if("strategies", ArgPredicate::IsPresent, "true"),
+        value_parser = clap::builder::FalseyValueParser::new()
+    )]
+    pub details: bool,
+
+    /// Experiments, comma-separated: last-tickets, double-click, delivered-twice, lost-reply, paused-holder, leader-fails; or
+    /// `all`. With --strategies or --no-storm, the default is last-tickets
     #[arg(
         long,
         env = "LOADTEST_EXPERIMENTS",
@@ -257,11 +267,11 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub capacity: u32,
 
-    /// Buyers of each burst; the experiments about money use at most 50 (1 to 5000)
+    /// Buyers of each burst; the experiments about money use at most 50, and leader-fails always 120 (1 to 5000)
     #[arg(long, env = "LOADTEST_BUYERS", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=5000))]
     pub buyers: u32,
 
-    /// Rounds of each side; the report has each and the medians. paused-holder has one (1 to 100)
+    /// Rounds of each side; the report has each and the medians. paused-holder and leader-fails have one (1 to 100)
     #[arg(
         long,
         env = "LOADTEST_ROUNDS",
@@ -413,9 +423,18 @@ mod tests {
     #[test]
     fn a_quick_comparison_has_all_experiments_at_their_full_size() {
         let args = CompareArgs::parse_from(["compare", "--quick"]);
-        assert_eq!((args.experiments.len(), args.strategies.len()), (5, 3));
+        assert_eq!((args.experiments.len(), args.strategies.len()), (6, 3));
         assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 1));
         assert_eq!(CompareArgs::parse_from(["compare", "--quick", "--rounds=3"]).rounds, 3);
+    }
+
+    #[test]
+    fn a_comparison_of_chosen_strategies_has_its_details() {
+        let flags = ["--seed=1", "--quick", "--details", "--strategies=raft"];
+        assert_eq!(
+            flags.map(|flag| CompareArgs::parse_from(["compare", flag]).details),
+            [false, false, true, true]
+        );
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
 //!
-//! `rounds` runs one experiment, and `meter` shows the progress. The details of each experiment are printed when it has ended,
-//! and the table with the main result comes last. `scripted` runs a k6 script instead.
+//! `rounds` runs one experiment, and `meter` shows the progress. When an experiment has ended, a terminal gets one line, and a
+//! pipe gets its details. The table with the main result comes last. `scripted` runs a k6 script instead.
 
 mod meter;
 mod rounds;
@@ -35,11 +35,17 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         .experiments
         .iter()
         .map(|&it| plans::sides(it, args).len() as u64 * u64::from(plans::rounds(it, args)));
+    let is_terminal = kit_output::stdout().is_terminal();
+    let is_brief = is_terminal && !args.details;
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
         let (report, first_rounds) = rounds.run().await?;
-        meter.print(&report::experiment(&report));
+        meter.print(&match (is_brief, is_terminal) {
+            (true, _) => report::line(&report),
+            (false, true) => report::details(&report) + "\n",
+            (false, false) => report::experiment(&report) + "\n",
+        });
         if experiment == Experiment::LastTickets {
             strategies = report.sides.iter().map(|side| side.result.clone()).collect();
             timelines = first_rounds;
@@ -56,11 +62,24 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         strategies,
         timelines,
     };
-    report::write(&comparison, &args.out)?;
-    let Comparison { version, machine, profiles, .. } = &comparison;
-    out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
-    out!("{}{}", report::wrap(&comparison.settings, 0), report::summary(&comparison.experiments));
+    let summary = report::summary(&comparison.experiments);
+    if is_brief {
+        let [_, page] = report::save(&comparison, &args.out)?;
+        out!(
+            "\n{}\nCharts: {}. For more figures, add --details.\n",
+            summary.trim_start_matches('\n'),
+            page.display()
+        );
+    } else {
+        report::write(&comparison, &args.out)?;
+        let Comparison { version, machine, profiles, .. } = &comparison;
+        out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
+        out!("{}{summary}", report::wrap(&comparison.settings, 0));
+    }
+    Ok(exit_status(&comparison, args))
+}
 
+fn exit_status(comparison: &Comparison, args: &CompareArgs) -> u8 {
     let sides = |wanted: fn(Experiment) -> bool| {
         let experiments = comparison.experiments.iter().filter(move |experiment| wanted(experiment.name));
         experiments
@@ -70,22 +89,25 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     };
     // The other experiments cause retries on purpose. Their latency counts only in a run without the last tickets.
     let timed = match &comparison.strategies {
-        strategies if strategies.is_empty() => &sides(|name| name != Experiment::PausedHolder),
+        strategies if strategies.is_empty() => &sides(|name| !name.is_staged()),
         strategies => strategies,
     };
     let too_slow = args.max_p99_ms.is_some_and(|max_ms| timed.iter().any(|side| misses_p99(side, max_ms)));
-    Ok(judge::exit_status(&sides(|_| true), too_slow))
+    judge::exit_status(&sides(|_| true), too_slow)
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {
     let rounds = args.experiments.iter().map(|&it| plans::rounds(it, args)).max().unwrap_or(1);
-    let mut text = match rounds {
-        1 => "1 round of each side".to_owned(),
-        _ if args.experiments.contains(&Experiment::PausedHolder) => {
-            format!("{rounds} rounds of each side (1 of the paused holder)")
-        }
-        _ => format!("{rounds} rounds of each side"),
-    };
+    let mut text = format!("{} of each side", plural(rounds, "round"));
+    let staged = [
+        (Experiment::PausedHolder, "1 of the paused holder"),
+        (Experiment::LeaderFails, "1 of the failing leader"),
+    ];
+    let staged: Vec<_> =
+        staged.iter().filter(|(it, _)| args.experiments.contains(it)).map(|(_, words)| *words).collect();
+    if rounds > 1 && !staged.is_empty() {
+        text += &format!(" ({})", staged.join(", "));
+    }
     text += &format!(", seed {}, {target}", args.seed);
     if args.experiments.contains(&Experiment::LastTickets) {
         let events =

@@ -1,4 +1,4 @@
-//! The five experiments of `loadtest compare`.
+//! The experiments of `loadtest compare`.
 //!
 //! This module names them and says what each one tests. `plans` turns an experiment and the flags into its sides.
 
@@ -21,6 +21,8 @@ pub enum Experiment {
     LostReply,
     /// A holder of inventory's lock is paused until another buyer has its lock and its seat
     PausedHolder,
+    /// The leader of the lock cluster is cut off while buyers keep arriving
+    LeaderFails,
 }
 
 impl Experiment {
@@ -32,6 +34,7 @@ impl Experiment {
             Self::DeliveredTwice => "A payment request that is delivered twice",
             Self::LostReply => "A lost reply",
             Self::PausedHolder => "A paused lock holder",
+            Self::LeaderFails => "The lock's leader fails during the sale",
         }
     }
 
@@ -43,6 +46,7 @@ impl Experiment {
             Self::DeliveredTwice => "billing's lock",
             Self::LostReply => "the payment key",
             Self::PausedHolder => "the check of inventory's write",
+            Self::LeaderFails => "nothing",
         }
     }
 
@@ -54,7 +58,7 @@ impl Experiment {
     /// Returns the service whose protection is tested.
     pub(crate) fn service(self) -> &'static str {
         match self {
-            Self::LastTickets | Self::PausedHolder => "inventory",
+            Self::LastTickets | Self::PausedHolder | Self::LeaderFails => "inventory",
             Self::DoubleClick => "checkout",
             Self::DeliveredTwice | Self::LostReply => "billing",
         }
@@ -65,10 +69,17 @@ impl Experiment {
         self.service() == "inventory"
     }
 
-    /// Returns the setting of the side that is expected to do damage.
+    /// Whether the experiment stops a part of the shop at a chosen step. It then needs no luck, and its buyers wait on purpose.
+    pub(crate) fn is_staged(self) -> bool {
+        matches!(self, Self::PausedHolder | Self::LeaderFails)
+    }
+
+    /// Returns the setting of the side that is expected to do damage, if the experiment has that side.
     pub(crate) fn unprotected(self) -> &'static str {
         match self {
-            Self::LastTickets | Self::DoubleClick | Self::DeliveredTwice => Strategy::None.name(),
+            Self::LastTickets | Self::DoubleClick | Self::DeliveredTwice | Self::LeaderFails => {
+                Strategy::None.name()
+            }
             Self::LostReply => PaymentKey::Fresh.name(),
             Self::PausedHolder => Strategy::RaftUnfenced.name(),
         }
@@ -77,7 +88,7 @@ impl Experiment {
     /// Returns what competes in a burst.
     pub(crate) fn race(self) -> Race {
         match self {
-            Self::LastTickets | Self::PausedHolder => Race::Buyers,
+            Self::LastTickets | Self::PausedHolder | Self::LeaderFails => Race::Buyers,
             Self::DoubleClick => Race::Clicks,
             Self::DeliveredTwice | Self::LostReply => Race::Repeats,
         }

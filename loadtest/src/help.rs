@@ -19,6 +19,7 @@ pub(crate) const HELP: Help = Help {
             command: "loadtest compare",
             flags: &[
                 ("--quick", "Run only what the last table needs, in one round"),
+                ("--details", "Print the counts and the speeds of each side"),
                 ("--strategies LIST", "Compare these, such as none,raft; or all"),
                 ("--buyers N", "Buyers who send at the same moment"),
                 CAPACITY,
@@ -102,7 +103,7 @@ pub(crate) const HELP: Help = Help {
         ("The script", "--init --script --env --config --include-system-env-vars"),
         (
             "Results",
-            "--out --max-p99-ms --report-file --summary-export --summary-trend-stats --tag --quiet --no-summary --no-thresholds",
+            "--details --out --max-p99-ms --report-file --summary-export --summary-trend-stats --tag --quiet --no-summary --no-thresholds",
         ),
         (
             "The shop",

@@ -17,7 +17,7 @@
 //! | [`cli`] | the flags |
 //! | `script` | the TOML script of a sale |
 //! | `threshold` | a limit that a sale must keep |
-//! | [`experiment`] | the five experiments, and what each one tests |
+//! | [`experiment`] | the experiments, and what each one tests |
 //! | `parse`, `quiet` | read the values of flags, and filter the lines of goose |
 
 mod attack;

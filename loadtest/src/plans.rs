@@ -4,7 +4,7 @@
 //! one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of its write (`raft`). The charge strategy
 //! switches the locks of checkout and billing together, but each experiment sends its duplicates to only one of the two.
 
-use buyers::{Plan, RunId, StormPlan};
+use buyers::{Plan, RunId, StormPlan, failover};
 use ticketing_types::billing::Card;
 use ticketing_types::plural;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
@@ -15,9 +15,9 @@ use crate::experiment::Experiment;
 /// Most buyers of an experiment about money. Each of them gets a seat, and can be charged twice.
 const PAYING_BUYERS_MAX: u32 = 50;
 
-/// Returns the rounds of each side. The paused holder needs no luck.
+/// Returns the rounds of each side.
 pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
-    if experiment == Experiment::PausedHolder { 1 } else { args.rounds }
+    if experiment.is_staged() { 1 } else { args.rounds }
 }
 
 /// Says in a few words what happens.
@@ -35,6 +35,7 @@ pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
         Experiment::LostReply if plan.buyers == 1 => "1 reply lost".to_owned(),
         Experiment::LostReply => format!("{} replies lost", plan.buyers),
         Experiment::PausedHolder => "a lock holder is paused".to_owned(),
+        Experiment::LeaderFails => "the lock's leader fails".to_owned(),
     }
 }
 
@@ -44,6 +45,7 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
     match experiment {
         Experiment::LastTickets => args.strategies.iter().map(with_strategy).collect(),
+        Experiment::LeaderFails => vec![with_strategy(&Strategy::Raft)],
         Experiment::PausedHolder => {
             [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
         }
@@ -73,7 +75,7 @@ pub(crate) fn same(experiment: Experiment, args: &CompareArgs) -> String {
     let money = format!("charge strategy {}", plan.charge_strategy());
     let keys = format!("{} payment keys", plan.payment_key());
     let settings = match experiment {
-        Experiment::LastTickets | Experiment::PausedHolder => [money, keys],
+        Experiment::LastTickets | Experiment::PausedHolder | Experiment::LeaderFails => [money, keys],
         Experiment::DoubleClick | Experiment::DeliveredTwice => [seats, keys],
         Experiment::LostReply => [seats, money],
     };
@@ -119,6 +121,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
         },
         Experiment::LostReply => Plan { card: Card::CardLostReply, ..plan },
         Experiment::PausedHolder => Plan { buyers: 2, capacity: 1, ..plan },
+        Experiment::LeaderFails => Plan { buyers: failover::BUYERS, capacity: failover::SEATS, ..plan },
     }
 }
 
@@ -131,10 +134,10 @@ mod tests {
     #[test]
     fn the_sides_of_an_experiment_differ_in_one_setting() {
         let args = CompareArgs::parse_from(["compare"]);
-        assert_eq!(args.experiments.len(), 5);
+        assert_eq!(args.experiments.len(), 6);
         for &experiment in &args.experiments {
             let sides = sides(experiment, &args);
-            assert!(sides.len() >= 2);
+            assert_eq!(sides.len() >= 2, experiment != Experiment::LeaderFails);
             let first = &sides[0].1;
             for (name, plan) in &sides[1..] {
                 let differs = [

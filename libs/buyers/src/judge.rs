@@ -1,9 +1,10 @@
 //! Judges a round. Pure: records and audits in, verdicts and sentences out.
 //!
 //! `checks` says which promises were kept, and `promises` which of them the settings of the round make. For a round of an
-//! experiment, `race` also checks that the round has tested its protection.
+//! experiment, `race` or `election` also checks that the round has tested its protection.
 
 mod checks;
+mod election;
 mod promises;
 mod race;
 mod words;
@@ -16,6 +17,7 @@ use ticketing_types::audit::{AuditReport, Invariant};
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
+use crate::failover::Failover;
 use crate::stats::{Percentiles, ServedWithin, median};
 use crate::{
     Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict,
@@ -28,6 +30,8 @@ pub const SEEN_201: &str = "seen_201";
 pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
 /// The check that the requests of an experiment have competed.
 pub const RACE: &str = "race";
+/// The check that the lock's leader has changed during the sale.
+pub const ELECTION: &str = "election";
 /// The check that a round has only if none of its buyers was served.
 pub const SERVED: &str = "served";
 
@@ -47,6 +51,15 @@ pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
     let mut checks = checks::all(evidence);
     checks.insert(RACE.into(), race.check(evidence));
     report(evidence, Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), checks)
+}
+
+/// Judges a round in which the lock's leader is cut off. It passes only if another member has become the leader while seats
+/// were left, and the sale has continued.
+pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
+    let mut checks = checks::all(evidence);
+    let election = election::check(&evidence.burst.records, seen);
+    checks.insert(ELECTION.into(), election.map_or_else(|why| checks::unknown(why.into()), checks::pass));
+    report(evidence, Promises::of(evidence, true), checks)
 }
 
 fn report(evidence: &Evidence, promises: Promises, checks: BTreeMap<String, Invariant>) -> RoundReport {

@@ -18,11 +18,12 @@
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
 //! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step. [`paused`] is a
-//! round of two buyers in a fixed order.
+//! round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock cluster is cut off.
 
 pub mod answer;
 pub mod burst;
 pub mod evidence;
+pub mod failover;
 pub mod judge;
 mod lock_price;
 pub mod order;

@@ -1,6 +1,7 @@
 //! [`Shop`]: the client of the front door, for buyers and for the audit.
 
 mod accept_queue;
+pub(crate) mod cluster;
 mod kept;
 
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use buyers::{Phase, Progress, RoundReport};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use kit_output::{errln, outln};
+use kit_output::{errln, out};
 
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
@@ -60,6 +60,6 @@ impl Meter {
 
     /// Prints to the standard output, above the bar.
     pub(super) fn print(&self, text: &str) {
-        self.0.suspend(|| outln!("{text}"));
+        self.0.suspend(|| out!("{text}"));
     }
 }

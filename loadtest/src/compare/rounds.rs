@@ -3,6 +3,7 @@
 //! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
 
 use anyhow::bail;
+use buyers::failover::{self, Failover};
 use buyers::{
     Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyVerdict, judge, paused, round,
 };
@@ -41,8 +42,9 @@ impl Rounds<'_> {
             let why = "this shop does not allow faults, and the round needs one";
             sides.iter_mut().for_each(|side| side.unavailable = Some(why.to_owned()));
         }
-        let mut timelines = Vec::new();
+        let (mut timelines, mut failover) = (Vec::new(), None);
         match experiment {
+            Experiment::LeaderFails => failover = self.cut_off_leader(&mut sides[0]).await?,
             Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
             _ => timelines = self.send_bursts(&mut sides).await?,
         }
@@ -52,6 +54,7 @@ impl Rounds<'_> {
             differs: experiment.differs(),
             same: plans::same(experiment, args),
             sides: sides.into_iter().map(Side::judge).collect(),
+            failover,
         };
         Ok((report, timelines))
     }
@@ -106,6 +109,27 @@ impl Rounds<'_> {
         matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice)
             && (evidence.charge_strategy() != evidence.plan.charge_strategy()
                 || evidence.lock_use.without_lock.contains(self.experiment.service()))
+    }
+
+    async fn cut_off_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
+        let (plan, progress) = (Plan { seed: self.args.seed, ..side.plan.clone() }, Progress::default());
+        let (mut goose_requests, mut course) = (None, None);
+        let send = async |arrivals| {
+            let (burst, requests) =
+                attack::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
+            goose_requests = Some(requests);
+            anyhow::Ok(burst)
+        };
+        let round = failover::run(self.shop, &plan, &progress, send);
+        match self.meter.during(&self.experiment.name(), &progress, round).await {
+            Ok((report, seen)) => {
+                side.rounds.push(RoundReport { goose_requests, ..report });
+                course = Some(seen);
+            }
+            Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
+        }
+        self.meter.count("round 1/1", side.setting, side.rounds.first());
+        Ok(course)
     }
 
     async fn pause_holders(&self, sides: &mut [Side]) -> anyhow::Result<()> {

@@ -1,9 +1,11 @@
 //! The result of a comparison, as `report.json` has it.
 
-use buyers::StrategyReport;
+use buyers::failover::Failover;
+use buyers::{StrategyReport, judge};
 use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
+use ticketing_types::audit::Verdict;
 
 use super::profiles::Profiles;
 use super::timeline::Timeline;
@@ -41,9 +43,23 @@ pub struct ExperimentReport {
     pub same: String,
     /// Its sides.
     pub sides: Vec<SideReport>,
+    /// The cut, the election and the sales, if the experiment has cut off the lock's leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<Failover>,
 }
 
 impl ExperimentReport {
+    /// Describes the change of the lock's leader, if the sale has continued after one.
+    pub(super) fn election(&self) -> Option<&str> {
+        let check = self.sides.first()?.result.rounds.first()?.checks.get(judge::ELECTION)?;
+        (check.verdict == Verdict::Pass).then_some(&check.detail)
+    }
+
+    /// A sale that has not continued has no such figure, because its last pause has not ended.
+    pub(super) fn longest_pause_s(&self) -> Option<f64> {
+        self.election().and(self.failover.as_ref()?.longest_pause).map(|pause| pause.length_ms / 1000.0)
+    }
+
     pub(super) fn description(&self) -> String {
         let text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
         let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
@@ -54,6 +70,7 @@ impl ExperimentReport {
             Experiment::LastTickets if has(Strategy::Raft) => {
                 text + " raft is the lock and a check of the fencing token and the row's version."
             }
+            Experiment::LeaderFails => format!("{}.", self.same),
             _ => text,
         }
     }

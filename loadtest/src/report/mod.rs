@@ -4,13 +4,16 @@
 //! |---|---|
 //! | `files` | writes `report.json`, with all numbers, and `report.html` |
 //! | `html` | the page |
-//! | `table`, `summary` | the details and the main result, for the terminal |
-//! | `text` | the cells and the lines that both need |
+//! | `table` | the details, as text |
+//! | `finding` | the question and the answer of each experiment |
+//! | `summary` | the table with the main result |
+//! | `text` | the cells and the lines that these need |
 //! | `comparison` | the result |
 //! | `timeline`, `profiles` | two of its parts |
 
 mod comparison;
 mod files;
+mod finding;
 mod html;
 mod profiles;
 mod summary;
@@ -19,9 +22,12 @@ mod text;
 mod timeline;
 
 pub use comparison::{Comparison, ExperimentReport, SideReport};
+pub(crate) use files::save;
 pub use files::write;
+pub(crate) use finding::line;
 pub use profiles::Profiles;
 pub use summary::summary;
+pub(crate) use table::details;
 pub use table::{experiment, table};
 pub use text::wrap;
 pub use timeline::{Sale, Timeline};

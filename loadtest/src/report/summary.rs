@@ -152,7 +152,7 @@ impl ExperimentReport {
         .to_owned()
     }
 
-    fn has_damage(&self, side: &SideReport) -> bool {
+    pub(super) fn has_damage(&self, side: &SideReport) -> bool {
         side.result.rounds.iter().any(|round| self.damage(round) > 0)
     }
 
@@ -188,7 +188,7 @@ impl ExperimentReport {
         (!sides.is_empty()).then(|| {
             format!(
                 "race reproduced ({}): with \"{}\", the race did another kind of damage, which this summary does not \
-                 count. The section \"{}\" names it.",
+                 count. The section \"{}\" of the report names it.",
                 self.scenario,
                 sides.join("\" and \""),
                 self.name.title()

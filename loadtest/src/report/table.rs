@@ -28,30 +28,49 @@ const COUNTS: [Count; 6] = [
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
 pub fn experiment(report: &ExperimentReport) -> String {
+    section(report, StrategyVerdict::name)
+}
+
+/// Like [`experiment`], with the verdicts for people in place of those for scripts.
+pub(crate) fn details(report: &ExperimentReport) -> String {
+    section(report, |verdict| report.name.verdict_in_words(verdict))
+}
+
+fn section(report: &ExperimentReport, verdict: impl Fn(StrategyVerdict) -> &'static str) -> String {
     let sides: Vec<_> = report.sides.iter().map(|side| (side.setting, &side.result)).collect();
-    let results = match report.name {
+    let mut results = match report.name {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        Experiment::DoubleClick | Experiment::DeliveredTwice | Experiment::PausedHolder => {
-            counts("lock", &sides)
-        }
-        Experiment::LostReply => counts("payment key", &sides),
+        Experiment::LostReply => counts("payment key", &sides, verdict),
+        _ => counts("lock", &sides, verdict),
     };
+    if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
+        results += &wrap(&format!("longest pause: {seconds:.1} s; {election}"), 2);
+    }
     format!("{}\n{}{results}", report.name.title(), wrap(&report.description(), 0))
 }
 
 /// Returns the counts of each strategy, the reasons of the verdicts, and the speeds.
 pub fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
-    format!("{}\n{}{}", counts("strategy", &sides), speeds(strategies), ratios(strategies))
+    format!(
+        "{}\n{}{}",
+        counts("strategy", &sides, StrategyVerdict::name),
+        speeds(strategies),
+        ratios(strategies)
+    )
 }
 
-fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
+fn counts(
+    setting: &str,
+    sides: &[(&str, &StrategyReport)],
+    verdict: impl Fn(StrategyVerdict) -> &'static str,
+) -> String {
     let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head)).map(two_lines);
     let (mut table, mut reasons) = (table_of_numbers(heads, 2), String::new());
     for (name, report) in sides {
-        let mut row = vec![report.verdict.to_string(), name.to_string()];
+        let mut row = vec![verdict(report.verdict).to_owned(), name.to_string()];
         if report.verdict != StrategyVerdict::Skipped {
             let is_counted = report.rounds.iter().all(RoundReport::is_counted);
             row.extend(COUNTS.iter().enumerate().map(|(at, (_, of))| {

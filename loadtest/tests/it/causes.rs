@@ -135,7 +135,8 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
         _ => format!("--enable-faults --lock-urls {}", clusters[0]),
     })
     .await;
-    let (_, text) = shop.compare("--experiments delivered-twice").await;
+    let (_, text) = shop.compare("--experiments delivered-twice,leader-fails").await;
+    assert!(text.contains("raft: this shop has no lock cluster of three"), "{text}");
     assert!(has_row(&text, "skipped raft-unfenced") && has_row(&text, "skipped raft"), "{text}");
     assert!(text.contains("has not used the charge strategy raft-unfenced"));
 }
@@ -143,17 +144,20 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
 #[tokio::test]
 async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
-    let (status, text) = shop.compare("--experiments delivered-twice,paused-holder").await;
-    assert_eq!((status, text.matches(": this shop does not allow faults").count()), (Some(3), 5));
+    let (status, text) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
+    assert_eq!((status, text.matches(": this shop does not allow faults").count()), (Some(3), 6));
     assert!(has_row(&text, "a lock holder is paused inventory – skipped skipped –"), "{text}");
 }
 
 #[tokio::test]
 async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
     let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let words =
-        format!("{SMALL} --experiments last-tickets,paused-holder --strategies raft --target {}", toy.base());
-    let (_, text) = loadtest(&words, out.path()).await;
+    let words = format!(
+        "{SMALL} --experiments last-tickets,paused-holder,leader-fails --strategies raft --target {}",
+        toy.base()
+    );
+    let (status, text) = loadtest(&words, out.path()).await;
+    assert_eq!((status, text.contains("too old to cut off its leader")), (Some(0), true));
     assert_eq!(side(out.path(), 1, "raft")["verdict"], "skipped");
     assert!(text.contains("too old to pause a lock holder"));
     assert!(has_row(&text, "20 buyers want 5 seats inventory – – 0 unknown"), "{text}");

@@ -19,6 +19,10 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
         assert_eq!((&guarded["verdict"], &guarded[damage]), (&"pass".into(), &0.into()));
     }
     assert!(has_row(&text, "a lock holder is paused inventory – 1 0"), "{text}");
+    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    let (lost_reply, paused_holder) = page.split_once("Is a lock enough if its holder is paused?").unwrap();
+    assert!(lost_reply.contains("2 cards were charged twice") && !lost_reply.contains("race reproduced"));
+    assert!(paused_holder.contains("No. With the lock alone, 1 seat was oversold."));
 }
 
 /// Nothing helps the races about money here: a comparison must show them by itself.
@@ -67,10 +71,11 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
             assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
         }
     }
-    let end = text.lines().skip(text.lines().count() - 10).collect::<Vec<_>>().join("\n");
+    let end = text.lines().skip(text.lines().count() - 11).collect::<Vec<_>>().join("\n");
     for row in [
         "experiment service lock alone check refused",
         "a lock holder is paused inventory – 1 0 1",
+        "the lock's leader fails inventory – – 0",
         "30 replies lost, fresh keys billing – – 30 0",
         "30 replies lost, stable keys billing – – 0 0",
     ] {

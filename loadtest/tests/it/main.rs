@@ -9,6 +9,7 @@ mod toy;
 mod causes;
 mod figures;
 mod k6;
+mod leader;
 mod outputs;
 mod profiles;
 mod race;
@@ -90,6 +91,9 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(at("with goose</h1>") < at("how many were sold") && at("how many were sold") < at("<table"));
     assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));
+    let waiting = &page[at("Time until a ticket")..];
+    let has_bar = ["none", "raft", "atomic"].map(|name| waiting.contains(&format!("<strong>{name}<")));
+    assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
     assert_eq!(report["profiles"]["shop"], profiles::own());
     assert!([&text, &page].iter().all(|shown| profiles::names(shown, &format!("shop {}", profiles::own()))));
 }

@@ -1,3 +1,4 @@
+mod election;
 mod generated;
 mod words;
 

@@ -58,7 +58,14 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
         result: judge::strategy(plan.strategy, rounds(setting)),
     };
     let sides = plans::sides(name, &args).into_iter().map(side).collect();
-    ExperimentReport { name, scenario: plans::scenario(name, &args), differs: "", same: String::new(), sides }
+    ExperimentReport {
+        name,
+        scenario: plans::scenario(name, &args),
+        differs: "",
+        same: String::new(),
+        sides,
+        failover: None,
+    }
 }
 
 #[test]
@@ -79,8 +86,9 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
                     .map(|at| round(name, of(at), damage, Some(0)))
                     .collect()
             });
-            // The first side has no protection.
-            let race_does_damage = matches!(endings[0].0, Damage | BrokenPromise);
+            // The first side has no protection, unless it is the only one.
+            let race_does_damage = endings.len() == 1 || matches!(endings[0].0, Damage | BrokenPromise);
+            check_finding(&report, &endings);
             for (side, (ending, damage)) in report.sides.iter().zip(endings) {
                 let worst =
                     if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
@@ -102,6 +110,30 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
         assert!(text.lines().all(|line| line.chars().count() <= 80) && table.lines().count() < 24, "{text}");
     }
     assert!(zeros > 100, "only {zeros} cases are right");
+}
+
+/// The line and the answer of an experiment must not claim more than its sides have shown.
+fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
+    let (finding, line) = (report.finding(), crate::report::line(report));
+    let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
+    let is_unknown = has(Unknown) || has(PartlyUnknown);
+    assert_eq!(finding.outcome == "fail", has(BrokenPromise), "{line}");
+    assert_eq!(finding.outcome == "unknown", is_unknown && !has(BrokenPromise), "{line}");
+    assert_eq!(line.contains("no round"), has(Skipped), "{line}");
+    let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
+    let is_shown = finding.outcome == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
+    let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
+    assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
+    assert!(line.lines().all(|line| line.chars().count() <= 80), "{line}");
+}
+
+#[test]
+fn only_scripts_read_that_a_lost_reply_is_a_race() {
+    let name = Experiment::LostReply;
+    let report =
+        experiment(name, |side| vec![round(name, if side == "fresh" { Damage } else { Clean }, 50, None)]);
+    assert!(crate::report::experiment(&report).contains("\nrace reproduced  fresh"));
+    assert!(!(crate::report::details(&report) + &crate::report::line(&report)).contains("race"));
 }
 
 #[test]

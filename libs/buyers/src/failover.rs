@@ -1,0 +1,258 @@
+//! A round that shows what Raft is for: the leader of the lock cluster is cut off while buyers keep arriving.
+//!
+//! ```text
+//! buyers     1 2 3 . . . 40 | 41 . . . . . . . 80 | 81 . . . 120      one every 40 ms, for 100 seats
+//! cluster          the cut ─┘       the election ─┘
+//! ```
+//!
+//! Buyer 41 does not arrive before the cut, and buyer 81 not before the election. Usually neither has to wait. But even on a
+//! slow machine, 20 seats are left for the new leader. The old leader stays cut off until all buyers have their answers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
+
+use crate::shop::cluster::{Cluster, CutOwner};
+use crate::{Burst, Plan, Progress, Record, RoundReport, Shop, ShopError, judge, round};
+
+/// The seats that the plan must have.
+pub const SEATS: u32 = 100;
+/// The buyers that the plan must have.
+pub const BUYERS: u32 = 120;
+
+const ARRIVE_EVERY: Duration = Duration::from_millis(40);
+const ANSWERS_BEFORE_CUT: u64 = 15;
+/// The buyers who may arrive before the cut, between the cut and the election, and after the election.
+const BUYERS_PER_STEP: usize = BUYERS as usize / 3;
+/// How long to wait until all members follow one leader.
+const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
+const ELECTION_WITHIN: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// The course of the round. Times are in milliseconds after the first request.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Failover {
+    /// The leader that was cut off, if the shop has confirmed the cut.
+    pub cut: Option<Leader>,
+    /// The leader after it, if the shop has reported one in time.
+    pub elected: Option<Leader>,
+    /// The free seats after the election.
+    pub seats_left: Option<i64>,
+    /// When each buyer arrived, in rising order.
+    pub arrivals_ms: Vec<f64>,
+    /// When each ticket reached its buyer, in rising order.
+    pub sales_ms: Vec<f64>,
+    /// The longest time between two tickets that ended after the cut.
+    pub longest_pause: Option<Pause>,
+}
+
+/// A leader of the lock cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Leader {
+    /// The id of the member.
+    pub member: u64,
+    /// Its term.
+    pub term: u64,
+    /// When the shop confirmed the cut, or reported the election.
+    pub at_ms: f64,
+}
+
+/// A time without a sale.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Pause {
+    /// The last sale before it.
+    pub from_ms: f64,
+    /// Its length.
+    pub length_ms: f64,
+}
+
+/// Lets the buyers arrive one after the other.
+#[derive(Debug)]
+pub struct Arrivals {
+    allowed: Semaphore,
+    pace: Mutex<Interval>,
+    first: std::sync::OnceLock<Instant>,
+}
+
+impl Arrivals {
+    fn new() -> Self {
+        let mut pace = interval(ARRIVE_EVERY);
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { allowed: Semaphore::new(BUYERS_PER_STEP), pace: Mutex::new(pace), first: Default::default() }
+    }
+
+    /// Waits until the next buyer may send. Returns the first arrival, from which the times of all records must count.
+    pub async fn wait(&self) -> Instant {
+        self.allowed.acquire().await.expect("the semaphore is never closed").forget();
+        self.pace.lock().await.tick().await;
+        *self.first.get_or_init(Instant::now)
+    }
+
+    fn now_ms(&self) -> f64 {
+        self.first.get().map_or(0.0, |first| first.elapsed().as_secs_f64() * 1000.0)
+    }
+}
+
+/// Runs and judges the round. `send` sends each buyer after [`Arrivals::wait`], and counts the answers in `progress`.
+///
+/// If the future is dropped, the shop reconnects the old leader by itself.
+pub async fn run<E: From<ShopError>>(
+    shop: &Shop,
+    plan: &Plan,
+    progress: &Progress,
+    send: impl AsyncFnOnce(Arc<Arrivals>) -> Result<Burst, E>,
+) -> Result<(RoundReport, Failover), E> {
+    check_shop(shop).await.map_err(explain)?;
+    let (owner, arrivals) = (shop.cut_owner().await?, Arc::new(Arrivals::new()));
+    let mut seen = Failover::default();
+    let sale = async || {
+        let disturb = async {
+            while progress.now().answered < ANSWERS_BEFORE_CUT {
+                sleep(LOOK_EVERY).await;
+            }
+            // If a step does not succeed, the sale still ends and is audited. The judge names what is missing.
+            replace_leader(shop, plan, &owner, &arrivals, &mut seen).await;
+            arrivals.allowed.add_permits(plan.buyers as usize);
+            Ok(())
+        };
+        let sold = futures::future::try_join(send(Arc::clone(&arrivals)), disturb).await;
+        if let Some(old) = seen.cut {
+            // After an error, the front door continues to try when the owner is dropped.
+            let _ = shop.reconnect(old.member).await;
+        }
+        drop(owner);
+        sold.map(|(burst, ())| burst)
+    };
+    let evidence = round::play(shop, plan, progress, sale).await?;
+    let seen = seen.with_sales(&evidence.burst.records);
+    Ok((judge::failover(&evidence, &seen), seen))
+}
+
+/// Cuts off the leader, and waits for the next one. Notes each step that has succeeded.
+async fn replace_leader(
+    shop: &Shop,
+    plan: &Plan,
+    owner: &CutOwner,
+    arrivals: &Arrivals,
+    seen: &mut Failover,
+) -> Option<()> {
+    let (old, old_term) = wait_for_leader(shop, ELECTION_WITHIN, is_complete).await?;
+    shop.cut_off(old, owner).await.ok()?;
+    seen.cut = Some(Leader { member: old, term: old_term, at_ms: arrivals.now_ms() });
+    arrivals.allowed.add_permits(BUYERS_PER_STEP);
+
+    let is_new = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old);
+    let (member, term) = wait_for_leader(shop, ELECTION_WITHIN, is_new).await?;
+    seen.elected = Some(Leader { member, term, at_ms: arrivals.now_ms() });
+    seen.seats_left = Some(shop.event(&plan.event_id(0)).await.ok()?.available);
+    Some(())
+}
+
+/// Returns the leader and its term, as soon as the cluster has one and meets the condition.
+async fn wait_for_leader(
+    shop: &Shop,
+    within: Duration,
+    is_ready: impl Fn(&Cluster) -> bool,
+) -> Option<(u64, u64)> {
+    let found = async {
+        loop {
+            match shop.cluster().await.ok().filter(&is_ready) {
+                Some(Cluster { leader: Some(leader), term, .. }) => return (leader, term),
+                _ => sleep(LOOK_EVERY).await,
+            }
+        }
+    };
+    timeout(within, found).await.ok()
+}
+
+fn is_complete(cluster: &Cluster) -> bool {
+    cluster.connected() == cluster.voters
+}
+
+/// Checks that the shop allows the cut, and that its other members can elect a leader.
+async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
+    if shop.ignores_faults().await {
+        return Err(unavailable(NO_FAULTS));
+    }
+    if let Some(why) = why_unsuitable(&shop.cluster().await?) {
+        return Err(unavailable(why));
+    }
+    let (leader, _) = wait_for_leader(shop, COMPLETE_WITHIN, is_complete)
+        .await
+        .ok_or_else(|| unavailable("a member of the lock cluster is already down or cut off"))?;
+    // This changes nothing, and needs the same rights as the cut.
+    shop.reconnect(leader).await
+}
+
+const NO_FAULTS: &str =
+    "this shop does not allow faults in its lock cluster, so it cannot cut off the leader";
+const TOO_OLD: &str = "this shop is too old to cut off its leader: it needs version 0.3.0";
+
+fn why_unsuitable(cluster: &Cluster) -> Option<&'static str> {
+    if cluster.connected_ids.is_none() {
+        Some(TOO_OLD)
+    } else if cluster.voters < 3 {
+        Some(
+            "this shop has no lock cluster of three or more members, so no majority could replace the leader",
+        )
+    } else if cluster.nodes.len() < cluster.voters {
+        Some("the front door cannot cut off the leader, because its --lock-urls do not name all members")
+    } else {
+        None
+    }
+}
+
+/// Turns a refusal into the reason why the round is left out.
+fn explain(error: ShopError) -> ShopError {
+    match error {
+        ShopError::Refused { status: 401, .. } => {
+            unavailable("cutting off the leader needs the presenter's token: use --presenter-token-file")
+        }
+        ShopError::Refused { status: 403, .. } => unavailable(NO_FAULTS),
+        ShopError::Refused { status: 404, ref detail, .. } if detail.is_empty() => unavailable(TOO_OLD),
+        ShopError::Refused { .. } => unavailable(&format!("this shop cannot cut off its leader ({error})")),
+        error => error,
+    }
+}
+
+fn unavailable(why: &str) -> ShopError {
+    ShopError::StrategyUnavailable { detail: why.to_owned() }
+}
+
+impl Failover {
+    /// Adds what the buyers have seen.
+    pub(crate) fn with_sales(mut self, records: &[Record]) -> Self {
+        self.arrivals_ms = records.iter().filter(|it| it.attempt == 0).map(|it| it.sent_ms).collect();
+        self.arrivals_ms.sort_by(f64::total_cmp);
+        self.sales_ms =
+            records.iter().filter(|it| it.answer.is_completed()).map(Record::answered_ms).collect();
+        self.sales_ms.sort_by(f64::total_cmp);
+        let after_cut =
+            self.sales_ms.windows(2).filter(|pair| self.cut.is_some_and(|cut| pair[1] > cut.at_ms));
+        let pauses = after_cut.map(|pair| Pause { from_ms: pair[0], length_ms: pair[1] - pair[0] });
+        self.longest_pause = pauses.max_by(|a, b| a.length_ms.total_cmp(&b.length_ms));
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_leader_is_cut_off_only_if_a_majority_can_replace_it() {
+        let why = |voters: usize, nodes: usize| {
+            let cluster = json!({ "voters": voters, "nodes": vec![0; nodes], "connected_ids": [] });
+            why_unsuitable(&serde_json::from_value(cluster).unwrap())
+        };
+        assert_eq!([why(3, 3), why(3, 4), why(5, 5)], [None; 3]);
+        assert!((0..3).all(|voters| why(voters, 3).unwrap().contains("three or more")));
+        assert!(why(3, 1).unwrap().contains("--lock-urls"));
+        assert_eq!(why_unsuitable(&Cluster::default()), Some(TOO_OLD));
+    }
+}

@@ -1,0 +1,183 @@
+//! The question of each experiment, and its answer in plain words.
+//!
+//! An answer is made from the cells of the summary. It teaches the lesson of its experiment only if this run has shown it: damage
+//! without the protection, and none with it. Otherwise it lists what each side has done.
+
+use buyers::{RoundReport, StrategyVerdict};
+use ticketing_types::{PaymentKey, Strategy, plural};
+
+use super::comparison::{ExperimentReport, SideReport};
+use super::text::wrap;
+use crate::experiment::Experiment;
+
+/// The words for an experiment that has not passed, the most important first.
+const OUTCOMES: [(&str, &str); 3] = [
+    ("fail", "A protection that should work has failed."),
+    ("unknown", "This run cannot say."),
+    ("untested", "This run has not tested the protection."),
+];
+
+/// What an experiment has shown.
+pub(super) struct Finding {
+    /// `pass`, `skipped`, `damage` if no side has prevented it, or one of the [`OUTCOMES`].
+    pub(super) outcome: &'static str,
+    /// The answer to the question, for the page.
+    pub(super) answer: String,
+    /// The same in a few words, for the terminal.
+    short: String,
+}
+
+/// Returns one line for an experiment. Below it follows why a side has failed, is unknown or was left out.
+pub(crate) fn line(report: &ExperimentReport) -> String {
+    const OUTCOME: usize = "untested  ".len();
+    const NAME: usize = "delivered-twice  ".len();
+    let Finding { outcome, short, .. } = report.finding();
+    let mut text = wrap(&format!("{outcome:OUTCOME$}{:NAME$}{short}", report.name.name()), OUTCOME + NAME);
+    let needs_reason = |side: &&SideReport| {
+        matches!(
+            side.result.verdict,
+            StrategyVerdict::Fail | StrategyVerdict::Unknown | StrategyVerdict::Skipped
+        ) || side.result.rounds.iter().any(|round| round.unserved > 0)
+    };
+    let sides: Vec<_> = report.sides.iter().filter(needs_reason).collect();
+    for same in sides.chunk_by(|a, b| a.result.reason == b.result.reason) {
+        let names: Vec<_> = same.iter().map(|side| side.setting).collect();
+        text +=
+            &wrap(&format!("{:OUTCOME$}{}: {}", "", names.join(", "), same[0].result.reason), OUTCOME + 2);
+    }
+    text
+}
+
+impl Experiment {
+    pub(super) fn question(self) -> &'static str {
+        match self {
+            Self::LastTickets => "Does a lock stop the shop from selling too many tickets?",
+            Self::DoubleClick => "Does a lock stop a double click from being charged twice?",
+            Self::DeliveredTwice => "Does a lock stop a repeated payment from being charged twice?",
+            Self::LostReply => "What prevents a second charge after a lost reply?",
+            Self::PausedHolder => "Is a lock enough if its holder is paused?",
+            Self::LeaderFails => "Does the sale continue when the lock's leader fails?",
+        }
+    }
+
+    /// Says what happens, for a reader who does not know the shop.
+    pub(super) fn situation(self) -> &'static str {
+        match self {
+            Self::LastTickets => {
+                "All buyers click at the same moment. Each purchase reads the number of free seats, and writes a new number."
+            }
+            Self::DoubleClick => "Each buyer sends the same purchase twice at the same moment.",
+            Self::DeliveredTwice => {
+                "Each payment request reaches two instances of the billing service at the same moment."
+            }
+            Self::LostReply => {
+                "The card is charged, but the card gateway's reply is lost, so the shop retries. The gateway \
+                 recognizes a retry only by the payment key that the shop sends with it."
+            }
+            Self::PausedHolder => {
+                "A request holds the lock and reads that the last seat is free. It is paused until its lock has \
+                 expired and another buyer has bought the seat. Then it continues, and writes."
+            }
+            Self::LeaderFails => {
+                "The locks come from a cluster of servers, and one of them leads. While buyers keep arriving, this \
+                 leader is cut off from the others, which must elect a new one."
+            }
+        }
+    }
+
+    /// Returns a verdict for people. A lost reply is no race, but scripts know its damage under that name.
+    pub(super) fn verdict_in_words(self, verdict: StrategyVerdict) -> &'static str {
+        match (self, verdict) {
+            (Self::LostReply, StrategyVerdict::RaceReproduced) => "damage",
+            (Self::LostReply, StrategyVerdict::RaceNotReproduced) => "no damage",
+            _ => verdict.name(),
+        }
+    }
+}
+
+impl ExperimentReport {
+    pub(super) fn finding(&self) -> Finding {
+        let cells: Vec<_> = self.sides.iter().map(|side| self.cell(side)).collect();
+        if cells.iter().all(|cell| cell == "skipped") {
+            let answer = "This experiment was left out, because the shop cannot run it.".to_owned();
+            return Finding { outcome: "skipped", answer, short: "the shop cannot run it".to_owned() };
+        }
+        // A side can have counted damage in one round, and still be unknown.
+        let has = |word: &str| {
+            cells.iter().any(|cell| cell == word)
+                || self.sides.iter().any(|side| side.result.verdict.name() == word)
+        };
+        let (outcome, sentence) = match (OUTCOMES.into_iter().find(|(word, _)| has(word)), self.lesson()) {
+            (Some(outcome), _) => outcome,
+            (None, Some((short, answer))) => return Finding { outcome: "pass", answer, short },
+            (None, None) => {
+                (if has("0") { "pass" } else { "damage" }, "These settings do not answer the whole question.")
+            }
+        };
+        let sides: Vec<_> =
+            self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
+        let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };
+        let things = if self.name.is_about_seats() { "Seats" } else { "Cards" };
+        let short = format!("{damage}: {}", sides.join(", "));
+        Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
+    }
+
+    /// Returns the short and the long form of the lesson, if this run has shown it.
+    fn lesson(&self) -> Option<(String, String)> {
+        let side = |setting| self.sides.iter().find(|side| side.setting == setting);
+        let protection = if self.name == Experiment::LostReply {
+            PaymentKey::Stable.name()
+        } else {
+            Strategy::Raft.name()
+        };
+        let protected = side(protection).filter(|side| self.cell(side) == "0")?;
+        let damage = || {
+            let count = self.cell(side(self.name.unprotected()).filter(|side| self.has_damage(side))?);
+            let were = if count == "1" { " was" } else { "s were" };
+            Some(if self.name.is_about_seats() {
+                format!("{count} seat{were} oversold")
+            } else {
+                format!("{count} card{were} charged twice")
+            })
+        };
+        let yes = || Some(format!("Yes. Without the lock, {}. With the lock, none.", damage()?));
+        let (short, answer) = match self.name {
+            Experiment::LastTickets => ("inventory's lock prevents overselling", yes()?),
+            Experiment::DoubleClick => ("checkout's lock prevents the second charge", yes()?),
+            Experiment::DeliveredTwice => ("billing's lock prevents the second charge", yes()?),
+            Experiment::LostReply => (
+                "no lock helps here; a stable payment key does",
+                format!(
+                    "A stable payment key. This is not a race, so no lock helps. With a new key for each try, {}. \
+                     With the same key, none.",
+                    damage()?
+                ),
+            ),
+            Experiment::PausedHolder => (
+                "the lock alone is not enough; it needs the check",
+                format!(
+                    "No. With the lock alone, {}. With the check, the database refused the outdated write.",
+                    damage()?
+                ),
+            ),
+            Experiment::LeaderFails => {
+                let (seconds, served) = (self.longest_pause_s()?, served(protected.result.rounds.first()?));
+                return Some((
+                    format!("sales paused for {seconds:.1} s; {served}"),
+                    format!(
+                        "Yes, after a pause of {seconds:.1} seconds. No seat was oversold, and {served}."
+                    ),
+                ));
+            }
+        };
+        Some((short.to_owned(), answer))
+    }
+}
+
+fn served(round: &RoundReport) -> String {
+    match round.unserved {
+        0 => format!("all {} were served", plural(round.buyers, "buyer")),
+        1 => "1 buyer was not served".to_owned(),
+        unserved => format!("{unserved} buyers were not served"),
+    }
+}

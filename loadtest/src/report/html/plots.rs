@@ -1,0 +1,84 @@
+//! The charts over time: the sale during an election, and the reads and writes of a race.
+//!
+//! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels keep their size.
+
+use buyers::failover::Failover;
+use ticketing_types::Strategy;
+
+use super::axis::Axis;
+use crate::report::timeline::Timeline;
+
+/// Sales in the picture of a round. More would be too thin to see.
+const SALES_SHOWN: usize = 30;
+
+pub(super) struct Plot {
+    pub(super) x: Axis,
+    pub(super) y: Axis,
+    /// The CSS class and the SVG path of each line or area.
+    pub(super) paths: Vec<(&'static str, String)>,
+    /// The CSS class, the position and the label of each moment that is marked.
+    pub(super) marks: Vec<(&'static str, f64, &'static str)>,
+}
+
+impl Plot {
+    pub(super) fn of_failover(seen: &Failover) -> Self {
+        let moments = [("cut", seen.cut, "leader cut off"), ("elected", seen.elected, "new leader elected")];
+        let moments =
+            moments.into_iter().filter_map(|(class, leader, label)| Some((class, leader?.at_ms, label)));
+        let times =
+            seen.arrivals_ms.iter().chain(&seen.sales_ms).copied().chain(moments.clone().map(|it| it.1));
+        let x = Axis::new("seconds since the first buyer", times.map(|ms| ms / 1000.0));
+        let y = Axis::new("buyers and tickets so far", [seen.arrivals_ms.len() as f64]);
+        let at = |ms: f64| x.percent(ms / 1000.0);
+        let stairs = |times: &[f64]| {
+            let steps = times.iter().zip(1..).map(|(&ms, n)| format!("H{}V{}", at(ms), y.percent(n.into())));
+            format!("M0 0{}H100", steps.collect::<String>())
+        };
+        let pause = seen.longest_pause.map(|pause| {
+            ("pause", format!("M{} 0V100H{}V0Z", at(pause.from_ms), at(pause.from_ms + pause.length_ms)))
+        });
+        let lines = [("arrived", stairs(&seen.arrivals_ms)), ("good", stairs(&seen.sales_ms))];
+        let marks = moments.map(|(class, ms, label)| (class, at(ms), label)).collect();
+        Self { paths: pause.into_iter().chain(lines).collect(), marks, x, y }
+    }
+
+    pub(super) fn of_timeline(timeline: &Timeline) -> Self {
+        let sales = &timeline.sales[..timeline.sales.len().min(SALES_SHOWN)];
+        let x = Axis::new("milliseconds since the first read", sales.iter().map(|sale| sale.written_ms));
+        let y = Axis::new("number of the sale", [sales.len() as f64]);
+        let lines = sales.iter().zip(1..).map(|(sale, n)| {
+            let path = format!(
+                "M{} {}H{}",
+                x.percent(sale.read_ms),
+                y.percent(n.into()),
+                x.percent(sale.written_ms)
+            );
+            (if sale.collides { "bad" } else { "good" }, path)
+        });
+        Self { paths: lines.collect(), marks: Vec::new(), x, y }
+    }
+}
+
+impl Timeline {
+    /// Explains a picture that the name of its strategy does not suggest.
+    pub(super) fn remark(&self) -> Option<&'static str> {
+        match self.strategy {
+            Strategy::Atomic => Some(
+                "The lines overlap because atomic takes no lock. That does no harm: its write does not use the number that \
+                 was read. The database compares and subtracts in one step.",
+            ),
+            Strategy::Optimistic | Strategy::Serializable => Some(
+                "This strategy takes no lock. Its writes with an old number were refused and repeated; each line is the attempt \
+                 that succeeded.",
+            ),
+            Strategy::Transaction => Some(
+                "At the level read committed, a transaction does not stop another one from reading the same number.",
+            ),
+            _ => None,
+        }
+    }
+
+    pub(super) fn collisions(&self) -> usize {
+        self.sales.iter().filter(|sale| sale.collides).count()
+    }
+}

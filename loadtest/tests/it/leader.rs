@@ -1,0 +1,99 @@
+//! The experiment in which the lock's leader fails, and what a terminal shows of a comparison.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use buyers::Shop;
+use loadtest::target::Target;
+use serde_json::{Value, json};
+use testkit::{end_of, eventually};
+use tokio::process::Command;
+
+use crate::toy::{Defect, ToyShop};
+use crate::{command, has_row, loadtest, report};
+
+const WITHIN: Duration = Duration::from_secs(120);
+
+async fn start() -> (Target, String) {
+    let target =
+        Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap();
+    let words = format!("compare --experiments leader-fails --target {}", target.shop.base());
+    (target, words)
+}
+
+/// Waits until a member is cut off, or until none is.
+async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
+    eventually(WITHIN, &format!("a member is cut off: {is_wanted}"), async || {
+        let faults: Value =
+            shop.http().get(format!("{}/v1/faults", shop.base())).send().await.ok()?.json().await.ok()?;
+        let is_cut = |it: &Value| it["point"].as_str().unwrap().starts_with("raft.peer/") && it["armed"] != 0;
+        (faults["unreachable"] == json!([]) && faults["points"].as_array()?.iter().any(is_cut) == is_wanted)
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_sale_continues_under_a_new_leader_and_the_old_one_is_reconnected() {
+    let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
+    // The buyers of this experiment wait on purpose, so the threshold does not apply to them.
+    let (status, text) = loadtest(&format!("{words} --max-p99-ms 1"), out.path()).await;
+    assert_eq!(status, Some(0));
+    assert!(has_row(&text, "the lock's leader fails inventory – – 0") && has_row(&text, "longest pause:"));
+    let experiment = &report(out.path())["experiments"][0];
+    let (seen, round) = (&experiment["failover"], &experiment["sides"][0]["rounds"][0]);
+    assert!(seen["elected"]["term"].as_u64().unwrap() > seen["cut"]["term"].as_u64().unwrap());
+    assert!(seen["seats_left"].as_i64() >= Some(20) && round["goose_requests"].as_u64() >= Some(120));
+    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    for words in ["Yes, after a pause of", "leader cut off", "new leader elected", "seconds since the first"]
+    {
+        assert!(page.contains(words), "{words}");
+    }
+    wait_for_cut(&target.shop, false).await;
+}
+
+#[thorough::only]
+#[tokio::test]
+async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
+    let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
+    // If this test is too slow to see the cut of one comparison, it starts another one.
+    loop {
+        let mut run =
+            command(&words, out.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        tokio::select! {
+            () = wait_for_cut(&target.shop, true) => {
+                end_of(run, Some("KILL")).await;
+                break;
+            }
+            status = run.wait() => assert!(status.unwrap().success()),
+        }
+    }
+    wait_for_cut(&target.shop, false).await;
+}
+
+#[tokio::test]
+async fn a_terminal_gets_one_line_per_experiment_and_the_reason_of_a_failure() {
+    const TERMINAL: &str = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
+    if !Command::new("python3")
+        .args(["-c", "import sys; assert sys.version_info >= (3, 10)"])
+        .output()
+        .await
+        .is_ok_and(|it| it.status.success())
+    {
+        testkit::skip("python3 (3.10 or newer), which provides the terminal");
+        return;
+    }
+    let shown = async |flag: &str| {
+        let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
+        let words =
+            format!("compare --quick --no-storm --capacity 5 --buyers 20 {flag} --target {}", toy.base());
+        let mut command = Command::new("python3");
+        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words.split_whitespace());
+        crate::run(command.current_dir(out.path()).stdin(Stdio::null()).env("TERM", "xterm")).await
+    };
+    let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));
+    assert_eq!(status, Some(1));
+    assert!(brief.contains("fail      last-tickets") && brief.contains("raft: seed 1: I"));
+    assert!(has_row(&brief, "20 buyers want 5 seats") && brief.contains("report.html"));
+    assert!(!brief.contains("verdict") && has_row(&details, "fail raft 20 15"));
+}
