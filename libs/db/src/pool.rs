@@ -250,10 +250,7 @@ impl<C: Connection> Lent<C> {
 
     /// Fails if another server has become the primary since this connection was opened. That server lacks what it writes.
     pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
-        match self.pool.primary.get() {
-            Some(primary) if self.primary != Some(primary) => Err(out_of_date()),
-            _ => Ok(()),
-        }
+        if self.pool.primary.has_replaced(self.primary) { Err(out_of_date()) } else { Ok(()) }
     }
 
     /// Returns the connection to the pool if its work succeeded. If not, the pool closes all that are not in use: a

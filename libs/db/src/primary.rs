@@ -8,29 +8,43 @@
 //!   not notice a switchover otherwise.
 
 use chrono::{DateTime, Utc};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// When a server was started. Unlike a host name, this also differs between two servers behind one proxy.
 pub(crate) type ServerId = DateTime<Utc>;
 
-/// The server that has accepted the newest session for writes. `None` if it has refused a write since.
+/// The server that has accepted the newest session for writes.
 #[derive(Debug, Default)]
-pub(crate) struct Primary(Mutex<Option<ServerId>>);
+pub(crate) struct Primary(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    newest: Option<ServerId>,
+    /// Whether a write was refused since. That refusal may have come from an earlier primary.
+    is_in_doubt: bool,
+}
 
 impl Primary {
+    /// Returns `None` if a write was refused since the newest session began.
     pub(crate) fn get(&self) -> Option<ServerId> {
-        *self.server()
+        let known = self.0.lock();
+        known.newest.filter(|_| !known.is_in_doubt)
     }
 
     pub(crate) fn set(&self, server: ServerId) {
-        *self.server() = Some(server);
+        *self.0.lock() = Known { newest: Some(server), is_in_doubt: false };
     }
 
     pub(crate) fn forget(&self) {
-        *self.server() = None;
+        self.0.lock().is_in_doubt = true;
     }
 
-    fn server(&self) -> MutexGuard<'_, Option<ServerId>> {
-        self.0.lock()
+    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A refused write does not
+    /// undo that.
+    pub(crate) fn has_replaced(&self, earlier: Option<ServerId>) -> bool {
+        match earlier {
+            Some(_) => self.0.lock().newest != earlier,
+            None => self.get().is_some(),
+        }
     }
 }

@@ -23,14 +23,20 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     new.administer(&["select pg_promote()"]).await;
     proxy.lead_to(address_of(&new));
     // Unlike after `alter system`, the sessions that are open can still write.
-    let mut begun =
-        writes.begin_with("begin; set local idle_in_transaction_session_timeout = 0").await.unwrap().unwrap();
+    let begin = async || {
+        writes.begin_with("begin; set local idle_in_transaction_session_timeout = 0").await.unwrap().unwrap()
+    };
+    let (mut begun, begun_too) = (begin().await, begin().await);
     old.administer(&["alter role postgres set default_transaction_read_only = on"]).await;
 
     New::of("ana", 1).insert(&writes).await.unwrap();
     assert_eq!(owners(&only_reads).await.len(), 1);
     with_tx!(begun, c => sqlx::query("delete from account").execute(c).await.map(drop)).unwrap();
     assert!(is_retryable(&begun.commit(()).finish().await.unwrap_err()));
+    // A refusal, which the old server can still send, must not make that server the primary again.
+    const REFUSE: &str = "do $$ begin raise read_only_sql_transaction; end $$";
+    with_writer!(writes, c => sqlx::query(REFUSE).execute(c).await.map(drop)).unwrap_err();
+    assert!(is_retryable(&begun_too.commit(()).finish().await.unwrap_err()));
     a_write_in_progress_has_an_unknown_outcome(&behind_proxy).await;
     assert_eq!(owners(&behind_proxy).await.len(), 1);
 
