@@ -39,7 +39,12 @@ impl Fixture {
     }
 
     async fn place_having_read(&self, id: &str, rule: WriteRule, stock: Stock) -> HoldWrite {
-        let body = serde_json::json!({ "buyer": "ann", "items": [{ "event_id": "e", "quantity": 1 }] });
+        self.place_seats(id, 1, rule, stock).await
+    }
+
+    async fn place_seats(&self, id: &str, quantity: u32, rule: WriteRule, stock: Stock) -> HoldWrite {
+        let body =
+            serde_json::json!({ "buyer": "ann", "items": [{ "event_id": "e", "quantity": quantity }] });
         let request = HoldRequest {
             id: HoldId::parse(id).expect("an id"),
             body: serde_json::from_value(body).expect("a request"),
@@ -58,7 +63,7 @@ impl Fixture {
             expires_at: now() + Duration::from_secs(60),
             timings: SectionTimings::default(),
         };
-        let cart = [CartEvent { id: &self.event, quantity: 1, stock }];
+        let cart = [CartEvent { id: &self.event, quantity, stock }];
         self.store.write_hold(rule, &request, &hold, &cart, None).await.expect("a write")
     }
 }
@@ -104,6 +109,19 @@ testkit::for_each_engine! {
         }
         let event = fixture.store.event(&fixture.event).await.expect("a look").expect("an event");
         assert_eq!((event.available, event.held), (50, 0));
+        fixture.store.db.close().await;
+    }
+
+    async fn after_an_outdated_read_no_rule_with_a_check_takes_more_seats_than_are_left(db: TestDb) {
+        let fixture = Fixture::new(&db, 9).await;
+        for (number, rule) in [WriteRule::Fenced(1), WriteRule::CompareVersion, WriteRule::Conditional].into_iter().enumerate() {
+            let read = fixture.read().await;
+            assert_eq!(fixture.place_seats(&format!("h{number}"), 2, rule, read).await, HoldWrite::Written);
+            let left = fixture.read().await.available;
+            assert_eq!(left, read.available - 2, "{rule:?}");
+            let too_many = u32::try_from(left + 1).expect("a quantity");
+            assert_eq!(fixture.place_seats("late", too_many, rule, read).await, HoldWrite::StockChanged, "{rule:?}");
+        }
         fixture.store.db.close().await;
     }
 
