@@ -109,6 +109,12 @@ pub fn is_retryable(error: &sqlx::Error) -> bool {
     !is_outcome_unknown(error) && cause_of(error) != Cause::Statement
 }
 
+/// Whether PostgreSQL has rolled back a serializable transaction because of another one. Any of its
+/// statements can fail like this, also a read and the commit.
+pub fn is_serialization_failure(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
+}
+
 /// Whether the database does not accept writes. The outcome of this one can still be unknown.
 pub(crate) fn is_refusal_to_write(error: &sqlx::Error) -> bool {
     cause_of(error) == Cause::CannotWrite

@@ -67,7 +67,9 @@ pub use batch::Batch;
 pub use checked::{Checked, Unreadable};
 pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine};
-pub use errors::{UniqueIndex, is_outcome_unknown, is_retryable, out_of_date, problem};
+pub use errors::{
+    UniqueIndex, is_outcome_unknown, is_retryable, is_serialization_failure, out_of_date, problem,
+};
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;
 pub use postgres::connect_to_postgres;

@@ -7,7 +7,7 @@ use sqlx::{Connection, Executor, SqlSafeStr};
 use tokio::runtime::Handle;
 
 use crate::{
-    errors::commit_error,
+    errors::{commit_error, is_serialization_failure},
     pool::{__in_time, Lent, Pool},
 };
 
@@ -68,7 +68,8 @@ impl<C: Runs> Work<C> {
                 .map_err(commit_error),
             false => __in_time(self.connection().run("rollback")).await,
         };
-        self.done(ended.is_ok());
+        // The level serializable refuses commits all the time, and that says nothing about the connection.
+        self.done(ended.as_ref().err().is_none_or(is_serialization_failure));
         ended
     }
 

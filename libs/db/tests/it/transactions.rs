@@ -225,3 +225,21 @@ async fn two_transactions_that_wait_for_each_other_both_succeed_in_the_end() {
     first.unwrap();
     second.unwrap();
 }
+
+#[tokio::test]
+async fn a_commit_that_serializable_refuses_keeps_the_connections_open() {
+    const INSERT: &str = "insert into seat select count(*) from seat returning pg_backend_pid()";
+    let Some(server) = testkit::postgres().await else { return };
+    let db = connect(server.url()).await;
+    crate::support::run(server.url(), "create table seat (number bigint)").await;
+    let insert = async || {
+        let begin = "begin isolation level serializable; set local idle_in_transaction_session_timeout = 0";
+        let mut tx = db.begin_with(begin).await.unwrap().unwrap();
+        let session: i32 = with_tx!(tx, c => sqlx::query_scalar(INSERT).fetch_one(c).await).unwrap();
+        (tx, session)
+    };
+    let ((first, _), (second, session)) = (insert().await, insert().await);
+    first.commit(()).finish().await.unwrap();
+    assert!(service_db::is_retryable(&second.commit(()).finish().await.unwrap_err()));
+    assert_eq!(insert().await.1, session);
+}

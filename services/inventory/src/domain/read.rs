@@ -4,14 +4,13 @@
 //! seat, and its answer was lost. Its retry must get that hold, and not the answer "sold out".
 
 use guard::{Attempts, Entry};
-use service_db::Tx;
+use service_db::{Tx, is_serialization_failure};
 use ticketing_types::EventId;
 
 use super::Inventory;
 use super::cart::{CartEvent, Stock};
 use super::error::{InventoryError, NotPlaced};
 use super::request::HoldRequest;
-use crate::store::is_serialization_failure;
 
 impl Inventory {
     /// Reads the cart. Also returns the open transaction of that read, if the strategy has one.

@@ -29,7 +29,7 @@ use service_db::{Batch, Db, Engine, Migrations, with_reader};
 use ticketing_types::inventory::{HoldStatus, Ticket};
 use ticketing_types::{Buyer, EventId, HoldId, Money};
 
-pub(crate) use section::{HoldWrite, is_serialization_failure, statement};
+pub(crate) use section::{HoldWrite, statement};
 
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::INVENTORY;

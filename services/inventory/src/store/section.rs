@@ -12,7 +12,7 @@
 mod transaction;
 
 use guard::WriteRule;
-use service_db::{ConditionalWrite, NewRow, Tx, with_reader, with_writer};
+use service_db::{ConditionalWrite, NewRow, Tx, is_serialization_failure, with_reader, with_writer};
 use ticketing_types::inventory::HoldView;
 use ticketing_types::{EventId, HoldTtlMs};
 
@@ -128,12 +128,6 @@ impl Store {
             on conflict (event_id) do update set refused = refused_token.refused + 1";
         with_writer!(self.db, c => sqlx::query(COUNT).bind(event_id).execute(c).await.map(|_| ()))
     }
-}
-
-/// Whether PostgreSQL has rolled back a serializable transaction because of another one. Any of its
-/// statements can fail like this, also a read and the commit.
-pub(crate) fn is_serialization_failure(error: &sqlx::Error) -> bool {
-    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
 }
 
 /// Returns the `update` that decides under this rule.
