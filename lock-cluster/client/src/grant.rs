@@ -89,8 +89,9 @@ impl Grant {
         Self { attempt, fencing_token, names: names.iter().map(ToString::to_string).collect() }
     }
 
-    /// The fencing token, higher than the token of every earlier grant. Storage that remembers the highest token and
-    /// rejects lower ones is protected from a holder that was stopped for too long.
+    /// The fencing token, higher than the token of every earlier grant. With it, your storage can refuse a holder that was
+    /// stopped for too long. If you read before you write, store the token before that read, or let the write also compare
+    /// a version. Otherwise the earlier holder can still write between your read and your write.
     pub fn fencing_token(&self) -> u64 {
         self.fencing_token
     }
