@@ -19,6 +19,18 @@ async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_sam
     }
 }
 
+/// k6 1.2 gives the same result, but is not run here: it calls the getter while it stops `setup`, and sometimes crashes.
+#[tokio::test]
+async fn a_getter_in_the_result_of_setup_becomes_its_value() {
+    let files = folder(&[(
+        "s.js",
+        "export const setup = () => ({ get own() { return 1; } });
+        export default (data) => console.log('>>', JSON.stringify(data));",
+    )]);
+    let (status, text) = ours(files.path(), "s.js").await;
+    assert!(status == Some(0) && text.contains(r#">> {"own":1}"#), "{text}");
+}
+
 #[tokio::test]
 async fn a_date_from_setup_is_in_local_time() {
     let files = folder(&[(

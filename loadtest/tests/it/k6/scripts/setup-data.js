@@ -28,7 +28,7 @@ export function setup() {
     missing: { member: undefined, items: [undefined, null] },
     primitives: [1n, 2n ** 70n, 1e21, Symbol('name'), '\ud800 😀 "<'],
     boxed: [Object(1), Object(true), Object('text')],
-    objects: [new Buyer(), Object.create({ inherited: 1 }), { get own() { return 1; } }, twice, twice],
+    objects: [new Buyer(), Object.create({ inherited: 1 }), twice, twice],
     opaque: [new Error('lost'), /a/, Promise.resolve(1), new WeakMap(), new Proxy({ a: 1 }, {})],
     ofK6: [shared, shared[0], [...shared], http.cookieJar(), createHash('md5'), response.json()],
     response,
