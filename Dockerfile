@@ -33,7 +33,8 @@ RUN mkdir /out \
 
 # A second image, for `docker compose run --rm workshop`. docker/ready/Dockerfile has the same stage.
 FROM debian:trixie-slim AS workshop
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 redis-server \
+ && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/ /usr/local/bin/
 
 # The final file system: the programs, the C library, the certificates that TLS clients trust, and busybox and setpriv for the

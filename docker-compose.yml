@@ -337,7 +337,7 @@ services:
       - ${REPORT_DIR:-./loadtest-report}:/report:z
       - secrets:/secrets:ro
 
-  # Not started or built by `up`. It needs no other container, because each lab starts its own shop.
+  # Not started or built by `up`. Each lab starts its own shop. Only lab 13 uses another container, PostgreSQL.
   workshop:
     image: last-ticket-workshop:local
     pull_policy: never
@@ -346,17 +346,20 @@ services:
       target: workshop
     profiles: [workshop]
     init: true
+    depends_on: *after-postgres
     working_dir: /my-workshop
     environment:
       WORKSHOP_IN_COMPOSE: "true" # the workshop then prints the commands and paths of the host
       HOME: /tmp
       LANG:
       LAB_LANG:
+      LAB_DATABASE_URL:
       NO_COLOR:
     extra_hosts: ["host.docker.internal:host-gateway"] # the worksheet tests a service on the host
     volumes:
       - ./my-workshop:/my-workshop:z
       - ./docker-compose.yml:/file-of-the-learner:ro,z
+      - secrets:/secrets:ro
     entrypoint:
       - sh
       - -ec
@@ -367,6 +370,10 @@ services:
           -*) set -- last-ticket workshop "$$@" ;;
           lab | exercise | workshop) set -- last-ticket "$$@" ;;
         esac
+        # The learner's user cannot read the secret. PGPASSWORD would also send it to the server of a --database-url.
+        if [ -z "$$LAB_DATABASE_URL" ] && [ -s /secrets/postgres ]; then
+          export LAB_DATABASE_URL="postgres://last_ticket:$$(cat /secrets/postgres)@postgres:5432/postgres?connect_timeout=60"
+        fi
         # Runs as the owner of the folder. With rootless Docker, that is root here and the learner outside.
         exec setpriv --reuid "$$(stat -c %u .)" --regid "$$(stat -c %g .)" --clear-groups "$$@"
       - workshop

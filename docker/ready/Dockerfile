@@ -5,7 +5,8 @@ FROM $IMAGE AS shop
 
 # The stage `workshop` of the main Dockerfile, with the programs of that image.
 FROM debian:trixie-slim AS workshop
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates nodejs python3 redis-server \
+ && rm -rf /var/lib/apt/lists/*
 COPY --from=shop /usr/local/bin/ /usr/local/bin/
 
 FROM shop
