@@ -6,7 +6,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use exercises::{Lang, tr};
 use futures::future::maybe_done;
 use sqlx::{AssertSqlSafe, Executor as _};
@@ -46,7 +46,9 @@ pub(super) async fn measure(
     stop: &CancellationToken,
 ) -> anyhow::Result<Measured> {
     let schema = format!("last_ticket_lab_{}", uuid::Uuid::new_v4().simple());
-    timeout(SCHEMA_WITHIN, run(&mut observer, &format!("create schema {schema}"))).await?.context(tr!(
+    let created = timeout(SCHEMA_WITHIN, run(&mut observer, &format!("create schema {schema}"))).await?;
+    // The source of such an error only repeats its message.
+    created.map_err(|error| anyhow!("{error}")).context(tr!(
         lang,
         "the lab needs a database in which you may create a schema",
         "el laboratorio necesita una base de datos en la que puedas crear un esquema"

@@ -91,7 +91,10 @@ async fn table(
 ) -> anyhow::Result<()> {
     let mut rows = vec![[server].into_iter().chain(LEVELS).map(String::from).collect::<Vec<_>>()];
     rows.extend(codes.iter().zip(cells).map(|(code, cells)| [&[bench.say(code.name)], &cells[..]].concat()));
-    bench.findings.table.get_or_init(|| rows.clone());
+    // The shop's page shows no caption.
+    let mut projected = rows.clone();
+    projected[0][0] = tr!(bench.lang, "tickets on {server}", "boletos en {server}");
+    bench.findings.table.get_or_init(|| projected);
     // With two lines for each level, the table fits into 60 columns.
     for level in &mut rows[0][1..] {
         *level = level.replace(' ', "\n");
