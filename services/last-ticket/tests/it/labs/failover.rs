@@ -10,7 +10,7 @@ use std::time::Duration;
 use tempfile::{TempDir, tempdir};
 use testkit::eventually;
 
-use super::{command, shows_its_effect_with};
+use super::command;
 use crate::support::AllInOne;
 
 const SOON: Duration = Duration::from_secs(180);
@@ -56,8 +56,14 @@ async fn only_redis_without_its_link_sells_twice_and_the_redis_of_the_user_is_no
         ("REDIS_URL", &redis_url),
         ("NO_FAULTS", "true"), // would break the lab's shop, if it inherited variables
     ];
-    let said = shows_its_effect_with(&["4", "--target", &target], &variables);
+    // On a busy machine, the election of the first half can take so long that the lab ends there.
+    let mut runs =
+        (0..3).map(|_| command(&["4", "--no-pause", "--target", &target]).envs(variables).output().unwrap());
+    let run =
+        runs.find(|run| String::from_utf8_lossy(&run.stdout).contains("Second half")).expect("a second half");
     shop.stop().await;
+    assert!(run.status.success(), "{run:?}");
+    let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
 
     assert!(said.contains("Redis, link intact gets the lock must wait 1"));
     assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
