@@ -90,10 +90,46 @@ async fn the_steps_work_across_processes() {
     }
 }
 
+/// Each order of two reads and two writes. The first step of each buyer takes no lock, so its place does not matter.
+const ORDERS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it_is_serializable() {
+    let Some(db) = testkit::postgres().await else { return };
+    let shop = AllInOne::start(Some(db), |_| {}).await;
+    let orders = if thorough::enabled!() { &ORDERS[..] } else { &ORDERS[..1] };
+    for (protection, late_write) in [("transaction", "written"), ("serializable", "refused_change")] {
+        start(&shop.door, "pay-twice", protection, "stable").await.problem(409, "action-refused");
+        for order in orders {
+            start(&shop.door, "sell-twice", protection, "stable").await.is(200);
+            let scene = finish(&shop.door, &format!("{order}abab")).await;
+
+            let last = usize::from(order.ends_with('b'));
+            let [early, late] = [1 - last, last].map(|at| &scene["columns"][at]);
+            // If the last two clicks are one buyer's, that read comes after the other's commit, and no write follows.
+            let write = (!order.ends_with("aa") && !order.ends_with("bb")).then_some(late_write);
+            let (sold, answer) = if write == Some("written") { (2, "ticket") } else { (1, "sold-out") };
+            assert_eq!(
+                [&early["steps"][2]["step"], &early["answer"]],
+                ["written", "ticket"],
+                "{order}: {scene}"
+            );
+            assert_eq!(late["steps"][2]["step"].as_str(), write, "{order}: {scene}");
+            assert_eq!(late["answer"], answer, "{order}: {scene}");
+            assert_eq!(scene["result"], json!({ "sold": sold, "oversold": sold - 1, "double_charged": 0 }));
+            assert!(early["sql"].as_str().unwrap().ends_with("where event_id = $event_id"), "{scene}");
+        }
+    }
+    shop.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
     let shop = AllInOne::on_sqlite().await;
     let door = &shop.door;
+    for needs_postgres in ["transaction", "serializable"] {
+        start(door, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
+    }
     act(door, "step-first").await.problem(409, "action-refused");
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
     let of_talk = send(door.request(Method::PUT, "/v1/scene?vote=false").json(&setup)).await.is(200);

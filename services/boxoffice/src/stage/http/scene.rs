@@ -44,6 +44,7 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
     responses(
         (status = 200, body = SceneView, description = "Started; no purchase is sent yet"),
         (status = 403, description = "`faults-disabled`"),
+        (status = 409, description = "`action-refused`: the protection needs PostgreSQL, or the other challenge"),
     )
 )]
 pub(super) async fn start(

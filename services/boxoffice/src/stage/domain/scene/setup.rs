@@ -32,6 +32,10 @@ pub(crate) enum Protection {
     Raft,
     /// No lock, and a condition in the write: the strategy `atomic`, or the charge strategy `unique`.
     Database,
+    /// No lock: the read and the plain write share a transaction at the level read committed. Needs PostgreSQL and `sell-twice`.
+    Transaction,
+    /// Like `transaction`, at the level serializable.
+    Serializable,
 }
 
 impl Challenge {
@@ -67,6 +71,8 @@ impl Setup {
             Protection::RaftUnfenced => (Strategy::RaftUnfenced, ChargeStrategy::RaftUnfenced),
             Protection::Raft => (Strategy::Raft, ChargeStrategy::Raft),
             Protection::Database => (Strategy::Atomic, ChargeStrategy::Unique),
+            Protection::Transaction => (Strategy::Transaction, ChargeStrategy::Unique),
+            Protection::Serializable => (Strategy::Serializable, ChargeStrategy::Unique),
         };
         let (seats, money) = match self.challenge {
             Challenge::SellTwice => (seats, ChargeStrategy::Unique),
@@ -77,6 +83,10 @@ impl Setup {
             payment_key: Some(self.payment_key),
             ..CallContext::with_strategy(seats)
         }
+    }
+
+    pub(crate) fn has_transaction(self) -> bool {
+        matches!(self.protection, Protection::Transaction | Protection::Serializable)
     }
 
     pub(crate) fn has_lock(self) -> bool {

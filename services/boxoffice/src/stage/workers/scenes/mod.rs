@@ -14,14 +14,15 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use service_kit::{Problem, repeat};
+use ticketing_types::inventory::StrategyList;
 use ticketing_types::stepping::TIME_MAX;
-use ticketing_types::{Cart, EventId};
+use ticketing_types::{Cart, EventId, Strategy};
 use tokio::sync::{Mutex, watch};
 use utoipa::ToSchema;
 
 use self::purchases::Purchases;
 use crate::stage::domain::pages::{Owner, Pages};
-use crate::stage::domain::scene::{Action, Scene, Setup, Vote, refused};
+use crate::stage::domain::scene::{Action, Challenge, Scene, Setup, Vote, refused};
 use crate::state::AppState;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -90,6 +91,9 @@ impl Scenes {
         has_vote: bool,
         owner: Option<Owner>,
     ) -> Result<(), Problem> {
+        if setup.has_transaction() {
+            check_transaction(state, setup.challenge).await?;
+        }
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
         let mut scene = Scene::new(event_id, setup, has_vote, Utc::now());
         let mut purchases = Purchases::of(&scene);
@@ -186,6 +190,18 @@ impl Scenes {
             }
         });
     }
+}
+
+/// Refuses a scene with a transaction that the shop cannot run. Its first step would never finish.
+async fn check_transaction(state: &AppState, challenge: Challenge) -> Result<(), Problem> {
+    if challenge != Challenge::SellTwice {
+        return Err(refused("only inventory has this protection; choose the challenge sell-twice"));
+    }
+    let offered = state.inventory().peer.get("/v1/strategies").send::<StrategyList>().await?.body;
+    if !offered.strategies.contains(&Strategy::Transaction) {
+        return Err(refused("this protection needs PostgreSQL; start the shop with --database-url"));
+    }
+    Ok(())
 }
 
 fn no_scene() -> Problem {
