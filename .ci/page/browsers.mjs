@@ -7,7 +7,7 @@ import { PHONE } from "./browser.mjs";
 import { findFaultsOfPictures } from "./layout.mjs";
 import { startProxy } from "./proxy.mjs";
 import { Shop, eventually } from "./shop.mjs";
-import { hasMissedRace, readSlide } from "./talk.mjs";
+import { framesOf, hasMissedRace, readSlide } from "./talk.mjs";
 import { BROWSERS, openIn } from "./webdriver.mjs";
 
 const ARROW_RIGHT = "\uE014";
@@ -56,8 +56,7 @@ async function giveTalk(t, shop, page, phone) {
     await page.save(`talk-${String(seen.size).padStart(2, "0")}-${name}`);
     await t.test(name, async () => assert.deepEqual(await page.evaluate(findFaultsOfPictures), []));
   }
-  // The key that ends the guess also sends the buyers, so one frame is not shown.
-  assert.equal(seen.size, Object.values(en).flatMap(({ frames }) => frames).length - 1);
+  assert.equal(seen.size, framesOf(en, false).length);
 }
 
 for (const name of Object.keys(BROWSERS)) {

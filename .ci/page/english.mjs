@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 const ENGLISH = new RegExp(`\\b(${`the is are was not of to with without and this that for from it its in on at by try again seats? sold tickets? buyers?
   locks? key pass fail failed unknown skipped pending replayed round step up down ready running request answer purchases? events? leader
   follower none stock status page create buy results?`.split(/\s+/).join("|")})\\b`, "i");
-/** Names from the API, which are the same in both languages. */
-const NAMES = /^[A-Z]{3}$|Last Ticket|cargo run -- lab|Idempotency-Key|\bnone\b(?=:|$)|· none|Ronda \d+ \S+ \S+|\S*\/\S*|\b[a-z]+\d*(-[a-z\d]+)*-[a-z]*\d[a-z\d]*\b/g;
+/** Names from the API and from SQL, which are the same in both languages. */
+const NAMES = /^[A-Z]{3}$|Last Ticket|cargo run -- lab|select … for update|Idempotency-Key|\bnone\b(?=:|$)|· none|Ronda \d+ \S+ \S+|\S*\/\S*|\b[a-z]+\d*(-[a-z\d]+)*-[a-z]*\d[a-z\d]*\b/g;
 
 /** Checks all texts, also those of hidden views, tooltips and screen readers. */
 export async function checkSpanish(page) {

@@ -19,13 +19,14 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "This is a recording. Reading it takes ten minutes.",
-        "#explanation": "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from one run of a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
+        "#explanation": "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from one run of a real shop on PostgreSQL. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
       },
       "race 4": { "#key span": "Let the room buy" },
       "room 2": {
         "#line": "Several guests have bought the same seat.",
         "#explanation": "In the live talk, the audience now buys with phones. In this recording, a script plays five guests. Fingers are slower than programs, so each purchase waits two seconds between its read and its write. Then we try again, with the lock.",
       },
+      "transaction 4": { "#picture .source": "Measured on PostgreSQL by lab 13" },
       "closing 1": {
         "#picture .t28": "“Explore”, at the top of the shop’s page, has all the switches.",
         "#explanation": "All that you have seen runs on one computer. Start it with “cargo run” or “docker compose up”, and open the link that it prints.",
@@ -40,12 +41,13 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "Esto es una grabación. Se lee en diez minutos.",
-        "#explanation": "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
+        "#explanation": "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real y PostgreSQL. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
       },
       "room 2": {
         "#line": "Varios invitados compraron el mismo asiento.",
         "#explanation": "En la charla en vivo, el público compra ahora con sus teléfonos. En esta grabación, un programa simula a cinco invitados. Los dedos son más lentos que los programas, así que cada compra espera dos segundos entre leer y escribir. Después lo repetimos con el bloqueo.",
       },
+      "transaction 4": { "#picture .source": "Medido en PostgreSQL (laboratorio 13)" },
       "closing 1": {
         "#picture .t28": "«Explorar», en la página de la tienda, tiene todos los controles.",
         "#explanation": "Todo lo que viste funciona en una sola computadora. Inícialo con «cargo run» o «docker compose up», y abre el enlace que aparece.",

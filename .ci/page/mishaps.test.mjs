@@ -32,6 +32,15 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     await visitor.context().close();
   });
 
+  await t.test("on SQLite, the link to the transaction leads to its table, which needs no token and has no earlier frame", async () => {
+    const visitor = await visit("/#transaction");
+    await shows(visitor, "#line", en.transaction.frames.at(-1).line);
+    assert.equal((await pressKey(visitor, "ArrowLeft")).beat, "mutex");
+    await shows(visitor, "#line", /open the link/);
+    assert.equal((await pressKey(visitor)).line, en.transaction.frames.at(-1).line);
+    await visitor.context().close();
+  });
+
   await t.test("the notes follow the talk and move it, and a reload keeps the waiting requests", async () => {
     const [notes] = await Promise.all([page.context().waitForEvent("page"), press(page, "Presenter's notes")]);
     await play(page, "race", 2);

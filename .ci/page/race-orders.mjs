@@ -7,7 +7,7 @@ const RUST = ["services/inventory/src/store/section.rs", "libs/guard/src/fence.r
   .map((path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")).join();
 const statement = (name) => new RegExp(`const ${name}: &str = "([^"]+)"`).exec(RUST)[1];
 const STATEMENTS = {
-  "sell-twice": { "none": "PLAIN", "raft-unfenced": "PLAIN", "raft": "FENCED", "database": "CONDITIONAL" },
+  "sell-twice": { "none": "PLAIN", "raft-unfenced": "PLAIN", "raft": "FENCED", "database": "CONDITIONAL", "transaction": "PLAIN", "serializable": "PLAIN" },
   "pay-twice": { "none": "WRITE_UNCHECKED", "raft-unfenced": "WRITE_UNCHECKED", "raft": "WRITE_FENCED", "database": "WRITE_IF_FREE" },
 };
 
@@ -72,7 +72,7 @@ function write(moment, at) {
   if (seen.is_used || seen.available === 0) return end(moment, at);
   columns[at].sql = columns[at].next_sql;
   if (protection === "raft" && row.token > token) return { step: "refused_token" };
-  if (protection === "raft" && row.version !== seen.version) return { step: "refused_change" };
+  if (["raft", "serializable"].includes(protection) && row.version !== seen.version) return { step: "refused_change" };
   if (protection === "database" && (row.owner || row.available === 0)) return { step: "refused_change" };
   Object.assign(row, challenge === "sell-twice" ? { available: 0, version: row.version + 1 } : { owner: "a purchase" });
   if (protection === "raft") row.token = token;

@@ -46,9 +46,11 @@ test("a write is late if the other request got the lock meanwhile", () => {
 
 test("a refusal shows the condition that is false, with its true values", () => {
   const refusals = STEPS.filter(({ shown }) => shown.check);
-  assert.equal(new Set(refusals.map(({ shown }) => shown.check.by)).size, 4);
+  assert.equal(new Set(refusals.map(({ shown }) => shown.check.by)).size, 5);
   for (const { scene, column, row, shown: { check: { by, own, stored } } } of refusals) {
     const { steps: [{ token }, { version }], sql } = scene.columns[column];
+    assert.equal(by === "isolation", scene.setup.protection === "serializable");
+    if (by === "isolation") continue;
     assert(sql.split("where")[1].includes(by));
     if (by !== "owner") assert.deepEqual([own, stored], [{ token, version, available: 1 }[by], row[by]]);
     assert({ token: own < stored, version: own !== stored, available: stored < own, owner: row.owner }[by]);

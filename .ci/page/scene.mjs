@@ -1,7 +1,18 @@
-// Compares what "Step by step" says with the audit.
+// Clicks through "Step by step", and compares what it says with the audit.
 
 import assert from "node:assert/strict";
 import { shows } from "./browser.mjs";
+
+const ACTIONS = { A: "step-first", B: "step-second", x: "expire-lock", l: "lose-reply" };
+/** A step has finished, or waits for the lock of the other buyer. */
+const SETTLED = "#steps:not([aria-busy=true]), #steps:has(#holder.held):has(li:first-child.running)";
+
+/** Makes choices in the menus, and then one click for each letter of `ACTIONS`. */
+export async function play(page, clicks, choices = {}) {
+  const settle = () => page.waitForFunction((selector) => document.querySelector(selector), SETTLED, { polling: 30 });
+  for (const [name, value] of Object.entries(choices)) await page.selectOption(`#steps [name=${name}]`, value).then(settle);
+  for (const click of clicks) await page.click(`[value=${ACTIONS[click]}]`).then(settle);
+}
 
 /** Checks the result of the scene: whether its challenge has succeeded, the picture's verdict, and the card statements. */
 export async function checkScene(shop, page, hasSucceeded) {

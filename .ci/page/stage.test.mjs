@@ -19,7 +19,7 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
     await eventually(async () => assert.deepEqual((await offered()).sort(), strategies.sort()));
     // A strategy that is added to the server does not change the order of these.
     const always = "none process raft-unfenced raft-early raft atomic optimistic raft-global".split(" ");
-    const withServer = ["row", "advisory", "redis", "etcd", "consul"];
+    const withServer = ["row", "advisory", "transaction", "serializable", "redis", "etcd", "consul"];
     assert.deepEqual((await offered()).filter((name) => [...always, ...withServer].includes(name)), always);
   });
 

@@ -7,18 +7,7 @@ import { PROJECTOR, openTab, press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { allMoments } from "./race-orders.mjs";
-import { checkScene } from "./scene.mjs";
-
-const ACTIONS = { A: "step-first", B: "step-second", x: "expire-lock", l: "lose-reply" };
-/** A step has finished, or waits for the lock of the other buyer. */
-const SETTLED = "#steps:not([aria-busy=true]), #steps:has(#holder.held):has(li:first-child.running)";
-
-/** Makes choices in the menus, and then one click for each letter of `ACTIONS`. */
-async function play(page, clicks, choices = {}) {
-  const settle = () => page.waitForFunction((selector) => document.querySelector(selector), SETTLED, { polling: 30 });
-  for (const [name, value] of Object.entries(choices)) await page.selectOption(`#steps [name=${name}]`, value).then(settle);
-  for (const click of clicks) await page.click(`[value=${ACTIONS[click]}]`).then(settle);
-}
+import { checkScene, play } from "./scene.mjs";
 
 /** Runs in the page. Draws each different picture of these scenes, and finds words that are cut off or touch others. */
 async function findCollisions(scenes) {
@@ -77,6 +66,11 @@ test("two requests, step by step", (t) => withShop(async ({ shop, visit, present
     await checkScene(shop, page, false);
     await shows(page, ".race .failed, .check text", ["where … and available >= 1", "Refused by the condition", 0, "≥", 1, "free now", "wanted"]);
     await shows(page, "#holder, .race .gold", "no lock");
+  });
+
+  await t.test("SQLite offers no transaction", async () => {
+    const offered = await page.locator("[name=protection] option:enabled").evaluateAll((options) => options.map(({ value }) => value));
+    assert.deepEqual(offered, ["none", "raft-unfenced", "raft", "database"]);
   });
 
   await t.test("Ben waits for the lock, until it expires", async () => {

@@ -38,6 +38,13 @@ export async function play(page, beat, presses = 0) {
   return settled(page);
 }
 
+/** Returns the name of each frame that the key leads to. */
+export function framesOf(script, hasPostgres) {
+  const all = Object.entries(script).flatMap(([beat, { frames }]) => frames.map((_, at) => `${beat} ${at}`));
+  // The key that ends the guess also sends the buyers.
+  return all.filter((name) => name !== "oversold 0" && (hasPostgres || !/^transaction [0-3]/.test(name)));
+}
+
 /** Compares each number that the picture takes from the audit with the audit. Returns the numbers. */
 export async function checkFigures(shop, page) {
   const figures = await page.locator("#picture [data-audit]").evaluateAll((all) => all.map(({ dataset, textContent }) => ({ ...dataset, textContent })));

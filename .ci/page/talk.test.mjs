@@ -1,14 +1,17 @@
 // Gives the whole talk with one key, in both languages, to a room with two phones.
+// Its own shops use SQLite. docker/check gives it a shop on PostgreSQL, where the part about transactions runs live.
 
 import assert from "node:assert/strict";
 import test from "node:test";
+import { TICKETS } from "../../services/boxoffice/src/page/talk/isolation-table.js";
 import en from "../../services/boxoffice/src/page/talk/script/en.js";
 import es from "../../services/boxoffice/src/page/talk/script/es.js";
 import { PHONE, PROJECTOR, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
+import { checkScene, play as playSteps } from "./scene.mjs";
 import { eventually } from "./shop.mjs";
-import { checkFigures, checkNothingIsLeft, hasMissedRace, pressKey, settled } from "./talk.mjs";
+import { checkFigures, checkNothingIsLeft, framesOf, hasMissedRace, pressKey, settled } from "./talk.mjs";
 
 const PRESSES_MAX = 55;
 /** A slide is the same drawing in each size, so the large one is only for people who look at the screenshots. */
@@ -25,6 +28,10 @@ const RESULTS = {
   "room 3": { figures: [2] },
   "room 4": { figures: [2, 1] },
   "mutex 1": { figures: [over(10)], right: 1 },
+  "transaction 1": { texts: [".level, .boundary", ["read committed", "read committed", "begin", "begin", "commit"]] },
+  "transaction 2": { figures: [2], right: 1, texts: [".boundary", ["begin", "begin", "commit", "commit"]] },
+  "transaction 3": { figures: [1], audit: { verdict: "pass" }, texts: [".level, .boundary, .check", /^serializable.*commit\|rollback\|.*error 40001/] },
+  "transaction 4": { texts: [".tickets, .source", new RegExp(`^${Object.values(TICKETS).flat().join("\\|")}\\|.*(measured on|medido en) PostgreSQL`)] },
   "statement 2": { figures: [1], right: 0 },
   "double-click 1": { figures: [over(0)], right: 1 },
   "double-click 2": { figures: [over(0), 0] },
@@ -68,9 +75,26 @@ async function buyTogether(shop, phones) {
   await eventually(async () => assert((await shop.get("/v1/room")).event.sold));
 }
 
+async function stepThroughTransaction(shop, page, phone) {
+  await page.goto("/explore#steps");
+  await page.locator("#steps [value=serializable]:enabled").waitFor({ state: "attached" });
+  // Only the seats have this protection, so each menu changes the other one.
+  await playSteps(page, "", { challenge: "pay-twice", protection: "serializable" });
+  await phone.getByText("Each buyer has a transaction, at the strictest level.").waitFor();
+  await playSteps(page, "AABBBA");
+  await shows(page, ".doing", ["error 40001: rollback, then a new read", "takes the seat, and commits"]);
+  await checkLayout(page, "steps-serializable", [PROJECTOR]);
+  await playSteps(page, "ABB");
+  await checkScene(shop, page, false);
+  await playSteps(page, "", { challenge: "pay-twice" });
+  assert.equal((await shop.scene()).setup.protection, "none");
+  await shop.call("DELETE", "/v1/stage");
+}
+
 async function giveTalk(t, { shop, visit }, language, script) {
   const page = await visit(`/?lang=${language}#token=${shop.token}`);
   const phones = await Promise.all([0, 1].map(() => visit(`/buy?lang=${language}`, { viewport: PHONE })));
+  const hasPostgres = (await shop.get("/v1/strategies")).strategies.includes("row");
   await eventually(async () => assert(parseInt(await page.textContent(".joined")) >= 2));
   assert(!page.url().includes(shop.token), "the room can see the address bar");
 
@@ -102,11 +126,10 @@ async function giveTalk(t, { shop, visit }, language, script) {
     });
     if (!slide.key) break;
   }
-  // The key that ends the guess also sends the buyers.
-  const all = Object.entries(script).flatMap(([beat, { frames }]) => frames.map((_, at) => `${beat} ${at}`));
-  assert.deepEqual([...seen], all.filter((name) => name !== "oversold 0"));
+  assert.deepEqual([...seen], framesOf(script, hasPostgres));
   await checkNothingIsLeft(shop);
   t.diagnostic(`${presses} presses`);
+  if (hasPostgres && language === "en") await t.test("a transaction in “Step by step”", () => stepThroughTransaction(shop, page, phones[0]));
 }
 
 test("both languages have the same beats, frames and options", () => {

@@ -52,6 +52,9 @@ export const namesOf = (setup) => (isAboutSeats(setup) ? buyersOf(setup) : [1, 2
 /** @param {Setup} setup */
 export const hasLock = ({ protection }) => protection.startsWith("raft");
 
+/** @type {(setup: Setup) => string | undefined} Returns the isolation level, if the read and the write share a transaction. */
+export const levelOf = ({ protection }) => ({ transaction: "read committed", serializable: "serializable" })[protection];
+
 /** @param {Setup} setup */
 export const questionOf = (setup) => t(isAboutSeats(setup) ? "Will the seat be sold twice?" : "Will Ana pay twice?");
 
@@ -103,14 +106,16 @@ function finished(setup, column, { step, token, available, version, is_used: isU
     case "locked":
       return token ? t(hasExpired ? "token {0}, expired" : "token {0}", token) : t("takes no lock");
     case "read_stock":
-      return `available = ${available}, version\u00a0=\u00a0${version}`;
+      return `${levelOf(setup) ? "begin; " : ""}available = ${available}, version\u00a0=\u00a0${version}`;
     case "read_key":
       return t(setup.protection === "database" ? "needs no read" : isUsed ? "the purchase key is used" : "the purchase key is unused");
     case "written":
+      if (levelOf(setup)) return t("takes the seat, and commits");
       return t(isAboutSeats(setup) ? "takes the seat" : "saves a purchase");
     case "refused_token":
       return t("refused: the token is too old");
     case "refused_change":
+      if (levelOf(setup)) return t("error 40001: rollback, then a new read");
       return t(setup.protection === "raft" ? "refused: the version has changed" : "refused: the row has changed");
     default:
       return t(hasLock(setup) && !hasExpired ? "releases the lock" : "nothing to release");

@@ -114,6 +114,8 @@ export const WORKBENCH = {
   "raft-global: one lock for all": "raft-global: un solo bloqueo",
   "row: select … for update": "row: bloquea la fila",
   "advisory: a PostgreSQL lock": "advisory: bloqueo de PostgreSQL",
+  "transaction: read committed": "transaction: read committed",
+  "serializable: a strict transaction": "serializable: transacción estricta",
   "redis: a key that expires": "redis: una clave que caduca",
   "etcd: a lock with a lease": "etcd: bloqueo con plazo",
   "consul: a key with a session": "consul: clave con sesión",

@@ -6,7 +6,7 @@ import { PAGE, on } from "./live.js";
 import { dismiss, succeeded } from "./notice.js";
 import { drawRace } from "./pictures/race.js";
 import { money } from "./price.js";
-import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, namesOf, questionOf, resultOf } from "./scene.js";
+import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, levelOf, namesOf, questionOf, resultOf } from "./scene.js";
 import { enable, fill, find, onPress } from "./view.js";
 import { t } from "./words.js";
 
@@ -52,6 +52,16 @@ async function send(method, path, body) {
 }
 
 const reset = () => send("PUT", `/v1/scene?page=${PAGE}`, chosen());
+
+/**
+ * Starts the scene of the menus. Only the seats can have a transaction, so the other menu may return to its first choice.
+ * @param {HTMLSelectElement} changed
+ */
+function choose(changed) {
+  const [challenge, protection] = selects;
+  if (levelOf(chosen()) && !isAboutSeats(chosen())) (changed === challenge ? protection : challenge).selectedIndex = 0;
+  enqueue(reset);
+}
 
 /** @param {string} action */
 async function act(action) {
@@ -140,7 +150,7 @@ export function clear() {
 }
 
 export function start() {
-  for (const select of selects) select.addEventListener("change", () => enqueue(reset));
+  for (const select of selects) select.addEventListener("change", () => choose(select));
   onPress(find("#reset"), () => enqueue(reset));
   for (const action of ["step-first", "step-second", "expire-lock", "lose-reply"]) onPress(button(action), () => enqueue(() => act(action)));
   // A front door that has restarted has no scene, and no revision yet.

@@ -2,11 +2,17 @@
 
 import { ask } from "./api.js";
 
+/** @returns {Promise<string[] | undefined>} their names, if the shop answers */
+export async function offeredStrategies() {
+  const { ok, body } = await ask("GET", "/v1/strategies");
+  return ok ? body.strategies : undefined;
+}
+
 /** Hides the other strategies in all menus. */
 export async function hideUnavailable() {
-  const { ok, body } = await ask("GET", "/v1/strategies");
-  if (!ok) return;
+  const offered = await offeredStrategies();
+  if (!offered) return;
   for (const option of document.querySelectorAll("option")) {
-    if (option.closest(".strategies")) option.hidden = option.disabled = !body.strategies.includes(option.value);
+    if (option.closest(".strategies")) option.hidden = option.disabled = !offered.includes(option.value);
   }
 }

@@ -44,6 +44,8 @@ const PROTECTIONS = {
   "raft-unfenced": "There is only a lock.",
   "raft": "There is a lock, and each write is checked.",
   "database": "There is no lock, but the write has a condition.",
+  "transaction": "Each buyer has a transaction, at the default level.",
+  "serializable": "Each buyer has a transaction, at the strictest level.",
 };
 let isSending = false;
 

@@ -13,6 +13,8 @@ export default {
   "There is only a lock.": "Solo hay un bloqueo.",
   "There is a lock, and each write is checked.": "Hay un bloqueo, y se comprueba cada escritura.",
   "There is no lock, but the write has a condition.": "No hay bloqueo, pero la escritura tiene una condición.",
+  "Each buyer has a transaction, at the default level.": "Cada comprador tiene una transacción, con el nivel por defecto.",
+  "Each buyer has a transaction, at the strictest level.": "Cada comprador tiene una transacción, con el nivel más estricto.",
   "Choose one answer.": "Elige una respuesta.",
   "Sending {0}…": "Enviando {0}…",
   "You chose {0}.": "Elegiste {0}.",

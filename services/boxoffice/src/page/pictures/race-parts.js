@@ -1,7 +1,7 @@
 // The parts of the race's picture that show the database: its row at one moment, a check that refuses a write, and the
 // audit's verdict. Each part has its corner at (0, 0), and `race.js` moves it to its place.
 
-import { isAboutSeats } from "../scene.js";
+import { isAboutSeats, levelOf } from "../scene.js";
 import { t } from "../words.js";
 import { audited, box, disc, group, icon, moved, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
@@ -58,6 +58,7 @@ export function drawHarm({ setup }, stored) {
 
 /** @type {(scene: Scene, check: import("./race-rows.js").Check, name: string) => SVGElement} */
 export function drawCheck({ setup }, { by, own, stored }, name) {
+  if (by === "isolation") return drawSerializationFailure();
   const [mine, rows] = [String(own ?? "?"), String(stored ?? "?")];
   const [title, left, sign, right, ...labels] = {
     token: [t("Refused by the token"), mine, isAboutSeats(setup) ? "≥" : "=", rows, t("{0}’s", name), t("the row’s")],
@@ -72,6 +73,11 @@ export function drawCheck({ setup }, { by, own, stored }, name) {
     ...labels.map((words, at) => fitted(64 + 132 * at, 115, 116, 20, "middle", words)),
     icon("no", 272, 66, 1.6)));
 }
+
+const drawSerializationFailure = () => group("check", box(0, 0, CELL, LARGE, "good"), group("white",
+  fitted(CELL / 2, 31, CELL - 20, 24, "bold middle", t("Refused by PostgreSQL")),
+  text(CELL / 2, 82, "t46 bold middle", "error 40001"),
+  fitted(CELL / 2, 115, CELL - 20, 20, "middle", t("the row changed after the read"))));
 
 /**
  * Draws what the audit has counted. A scene in which nothing was sold proves nothing, so it is not green.
@@ -94,6 +100,10 @@ function remarkOn({ setup, columns, result }) {
   if (columns.some((column) => column.loses_reply && column.numbers.at(-1))) {
     return setup.payment_key === "fresh" ? t("retried, new payment key") : t("retried, same payment key");
   }
-  if (setup.protection === "database") return t("one statement, no lock");
+  if (setup.protection === "database") return t("a condition, no lock");
+  if (levelOf(setup) && result?.oversold) return t("even in a transaction");
+  if (levelOf(setup) && columns.some(({ steps, answer }) => steps[2]?.step === "refused_change" && answer === "sold-out")) {
+    return t("the retry finds no seat");
+  }
   return setup.protection === "raft-unfenced" && (result?.oversold || result?.double_charged) ? t("even with the lock") : "";
 }

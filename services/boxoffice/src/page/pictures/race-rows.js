@@ -14,7 +14,7 @@
  * @property {number[]} owners the columns whose writes were accepted
  *
  * @typedef {object} Check the condition that has refused a write
- * @property {"token" | "version" | "available" | "owner"} by
+ * @property {"token" | "version" | "available" | "owner" | "isolation"} by "isolation" is no condition of the statement, but the error 40001
  * @property {number} [own] the request's value
  * @property {number} [stored] the database row's value; missing if no reported step explains the refusal
  *
@@ -90,13 +90,14 @@ function finishedRows({ setup, columns }) {
       const change = seats === undefined ? { isUsed: true } : { available: seats - QUANTITY, version: Number(stored.version) + 1 };
       stored = { ...change, token: checkedToken, owners: [...stored.owners, column] };
       rows.push({ column, kind: "write", stored, isLate, isHarmful: stored.owners.length > 1 });
-    } else rows.push({ column, kind: "refused", isLate, check: checkOf(steps, stored) });
+    } else rows.push({ column, kind: "refused", isLate, check: checkOf(setup, steps, stored) });
   }
   return rows;
 }
 
-/** @type {(steps: import("../scene.js").Step[], stored: Stored) => Check} */
-function checkOf([lock, read, write], { token, version, available }) {
+/** @type {(setup: Scene["setup"], steps: import("../scene.js").Step[], stored: Stored) => Check} */
+function checkOf({ protection }, [lock, read, write], { token, version, available }) {
+  if (protection === "serializable") return { by: "isolation" };
   const own = lock.token ?? undefined;
   if (write.step === "refused_token") return { by: "token", own, stored: Number(token) > Number(own) ? token : undefined };
   if (read.step === "read_key") return { by: "owner" };

@@ -1,7 +1,7 @@
 // Two requests, step by step. Time runs downward. Each request has a lane, and the database row stands between them.
 // `race-rows.js` decides what happened in each row of the picture. This module places the rows, and draws the lanes.
 
-import { hasLock, isAboutSeats, namesOf, resultOf } from "../scene.js";
+import { hasLock, isAboutSeats, levelOf, namesOf, resultOf } from "../scene.js";
 import { t } from "../words.js";
 import { arrow, box, disc, group, icon, line, moved, picture, shape, text, widthOf } from "./draw.js";
 import { fitted } from "./fit.js";
@@ -74,9 +74,11 @@ function drawHead(scene, column) {
   const [person, name] = [personOf(scene, column), namesOf(scene.setup)[column]];
   const look = isAboutSeats(scene.setup) ? "t24 soft end" : "t20 soft end";
   const x = LANE - 26 - widthOf(t("no lock"), look);
+  const level = levelOf(scene.setup);
   return group("", icon(person, 40, TOP - 12),
     isAboutSeats(scene.setup) ? text(68, TOP - 16, `t32 bold ${person}`, name) : text(68, TOP - 16, "t24 bold ana", `Ana, ${name}`),
-    !hasLock(scene.setup) && group("", icon("lock", x, TOP - 26, 0.9, "grey"), line(`M${x - 13} ${TOP - 12}l26-27`, "thin soft"),
+    level && group("end", text(LANE - 4, TOP - 46, "t20 soft", t("isolation level")), text(LANE - 4, TOP - 18, "t24 bold level", level)),
+    !level && !hasLock(scene.setup) && group("", icon("lock", x, TOP - 26, 0.9, "grey"), line(`M${x - 13} ${TOP - 12}l26-27`, "thin soft"),
       text(LANE - 4, TOP - 16, look, t("no lock"))));
 }
 
@@ -146,7 +148,17 @@ function drawStep(scene, row) {
     showsLock && drawLock(LANE - 8, token),
     hasTicket && icon("ticket", right - 26, 28, 0.8, ink),
     isWrite(row) && drawStatement(scene, row),
+    Boolean(levelOf(scene.setup)) && drawBoundary(row),
     hasPassedLate(scene, row) && fitted(0, height + 25, LANE, 20, "bold ochre passed", t("Passes: the row has no newer token")));
+}
+
+/** @type {(row: Placed) => SVGElement | undefined} A transaction begins above its read, and ends below its write. */
+function drawBoundary({ kind, height }) {
+  if (kind !== "read" && kind !== "write" && kind !== "refused") return undefined;
+  const command = { read: "begin", write: "commit", refused: "rollback" }[kind];
+  const width = 12 * command.length + 16;
+  return moved(LANE - width, kind === "read" ? -8 : height - 12,
+    box(0, 0, width, 27, "ink", 8), text(width / 2, 20, "t20 bold middle code white boundary", command));
 }
 
 /** @type {(scene: Scene, row: Placed) => SVGElement | undefined} The whole statement is the tooltip of the step. */

@@ -52,18 +52,22 @@ function breakAddress(address) {
   return lines;
 }
 
-/**
- * Draws three numbered rows.
- * @param {string[][]} rows a heading and a sentence each
- * @param {boolean} hasIcons whether the rows are about the seat, the card and the lock
- */
-export function drawList(rows, hasIcons) {
-  const icons = [
-    group("", icon("seat", 1130, 118, 1.12, "grey"), icon("ben", 1130, 87, 1.2)),
-    icon("card", 1130, 72, 1.05),
-    icon("member", 1130, 72, 2),
-  ];
+/** @param {string[][]} rows three, with a heading and a sentence each */
+export function drawList(rows) {
   return picture(rows.flat().join(" "), rows.map(([heading, sentence], at) => moved(0, 154 + 160 * at,
     box(64, 0, 1152, 144, "well", 20), text(116, 95, "t64 bold middle soft", String(at + 1)),
-    text(172, 66, "t46 bold", heading), text(172, 110, "t28", sentence), hasIcons && icons[at])));
+    text(172, 66, "t46 bold", heading), text(172, 110, "t28", sentence))));
+}
+
+/** @param {string[][]} rows three protections in their order, and the key that each of them needs */
+export function drawAdvice(rows) {
+  const icons = [
+    group("", icon("seat", 1150, 92, 0.9, "grey"), icon("ben", 1150, 67, 0.96)),
+    icon("server", 1150, 54, 1.5, "grey"),
+    icon("member", 1150, 54, 1.6),
+    icon("key", 1150, 54, 2.2),
+  ];
+  return picture(rows.flat().join(" "), rows.map(([heading, sentence], at) => moved(0, 150 + 120 * at,
+    box(64, 0, 1152, 110, at < 3 ? "well" : "stroke thin grey", 20), text(116, 78, "t64 bold middle soft", at < 3 ? String(at + 1) : "+"),
+    text(172, 51, "t46 bold", heading), text(172, 91, "t28", sentence), icons[at])));
 }

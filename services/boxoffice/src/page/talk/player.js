@@ -5,6 +5,7 @@
 // `beats/` has the moves and the pictures, and `script/` has the words.
 
 import { ask, freshKey } from "../api.js";
+import { offeredStrategies } from "../strategies.js";
 import { t } from "../words.js";
 import { BEATS } from "./beats/index.js";
 import { PAGE, feed } from "./feed.js";
@@ -31,6 +32,8 @@ export class Player {
   visit = { at: 0, frame: 0, facts: {} };
   /** False if the shop wants a token that this tab does not have. */
   mayPresent = true;
+  /** @type {string[] | undefined} What the shop offers, once it has answered. */
+  #strategies;
   #shop;
   /** All work runs in order. So a late request of one beat cannot arrive after the stage was cleared for the next. */
   #queue = Promise.resolve();
@@ -50,11 +53,22 @@ export class Player {
     return this.beat.frames[this.visit.frame];
   }
 
+  /** The frame with which this beat begins: its last one, if the shop lacks the strategy for its moves. */
+  get firstFrame() {
+    const { strategy, frames } = this.beat;
+    return strategy && this.#strategies?.includes(strategy) === false ? frames.length - 1 : 0;
+  }
+
+  /** Whether this beat does something in the shop. */
+  get isLive() {
+    return this.firstFrame < this.beat.moves.length;
+  }
+
   /** Says what the key does now. */
   get action() {
     const { at, frame, isMoving, trouble, retried } = this.visit;
     if (isMoving) return "wait";
-    if (!this.mayPresent && this.beat.moves.length) return "skip";
+    if (!this.mayPresent && this.isLive) return "skip";
     // A clicker has no key to skip with, so it must not get stuck on a beat.
     if (trouble) return retried === frame && !feed.isLost ? "skip" : "retry";
     if (frame < this.beat.frames.length - 1) return "move";
@@ -87,7 +101,7 @@ export class Player {
 
   back() {
     const { at, frame, isMoving, trouble } = this.visit;
-    this.open(frame || isMoving || trouble ? at : this.neighbour(-1));
+    this.open(frame > this.firstFrame || isMoving || trouble ? at : this.neighbour(-1));
   }
 
   skip() {
@@ -102,12 +116,16 @@ export class Player {
   open(at) {
     if (!BEATS[at]) return;
     this.#enter({ at, frame: 0, facts: {} });
+    this.visit.frame = this.firstFrame;
+    // Inventory may have been down when the page was loaded.
+    if (this.beat.strategy && !this.#strategies) this.#learnStrategies();
     this.#askRoom();
     this.redraw();
   }
 
   /** Finds out whether this tab may present, and sends what the shop has missed while it was away. */
   async connect(mayPrompt = false) {
+    this.#learnStrategies();
     const { status } = await ask("GET", "/v1/presenter", { mayPrompt });
     if (status) this.mayPresent = status !== 401;
     this.#enqueue(() => this.#clear());
@@ -123,6 +141,12 @@ export class Player {
         if (error.message === t(INTERRUPTED) && !visit.isMoving) visit.trouble ??= error.message;
       });
     });
+  }
+
+  async #learnStrategies() {
+    this.#strategies = (await offeredStrategies()) ?? this.#strategies;
+    if (this.visit.frame < this.firstFrame) this.repeat();
+    else this.redraw();
   }
 
   /** @param {Visit} visit */

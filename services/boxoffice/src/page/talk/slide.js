@@ -13,8 +13,8 @@ import { feed } from "./feed.js";
  * Returns the state of the slide, and the sentence under its picture.
  * @param {Player} player
  */
-function lineOf({ visit, frame, beat, mayPresent }) {
-  if (!mayPresent && (beat.moves.length || !visit.at)) {
+function lineOf({ visit, frame, isLive, mayPresent }) {
+  if (!mayPresent && (isLive || !visit.at)) {
     return ["locked", t("To run the talk, open the link “for the presenter” that the shop has printed at its start.")];
   }
   if (visit.isMoving) return ["moving", frame.meanwhile ?? frame.line];
@@ -52,7 +52,7 @@ function cornerOf({ visit: { poll }, beat }) {
  * @param {Player} player
  */
 export function drawSlide(player) {
-  const { visit, beat, frame, action } = player;
+  const { visit, beat, frame, firstFrame, action } = player;
   const [[state, line], key] = [lineOf(player), keyOf(player)];
   const { notes } = frame;
   document.body.classList.toggle("night", Boolean(beat.isDark));
@@ -73,7 +73,7 @@ export function drawSlide(player) {
   const then = BEATS[player.neighbour(1)];
   return {
     texts: {
-      "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame + 1, beat.frames.length),
+      "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame - firstFrame + 1, beat.frames.length - firstFrame),
       "#question": frame.question ?? beat.question,
       "#say": notes,
       "#line": line,

@@ -89,6 +89,20 @@ export default {
   "Several let a buyer in at the same time": "Varias dejan pasar a alguien a la vez",
   "Both let a buyer in at the same time": "Ambas dejan pasar a alguien a la vez",
 
+  // the isolation levels
+  "Tickets for 1 seat and 2 buyers": "Boletos para 1 asiento y 2 personas",
+  "each buyer inside a transaction": "cada una dentro de una transacción",
+  "the default": "por defecto",
+  "stricter": "más estricto",
+  "the strictest": "el más estricto",
+  "Read a counter, then write it": "Leer un contador y luego escribirlo",
+  "Count the tickets, then add one": "Contar boletos y luego añadir uno",
+  "Count and add in one statement": "Contar y añadir en una sentencia",
+  "sold twice": "venta doble",
+  "with error 40001": "con error 40001",
+  "Not live: measured on PostgreSQL by lab 13": "No es en vivo: medido en PostgreSQL (laboratorio 13)",
+  "Error 40001: the other buyer must retry": "Error 40001: la otra persona debe reintentar",
+
   // the lost reply
   "A new key for each call": "Una clave nueva cada vez",
   "The same key again": "La misma clave otra vez",

@@ -7,7 +7,7 @@ import { leader } from "./leader.js";
 import { lostReply, purchase } from "./purchases.js";
 import { room } from "./room.js";
 import { doubleClick, guess, mutex, oversold } from "./rounds.js";
-import { paused, race, statement, token } from "./scenes.js";
+import { paused, race, statement, token, transaction } from "./scenes.js";
 import { closing, opening } from "./titles.js";
 
 /**
@@ -40,11 +40,13 @@ import { closing, opening } from "./titles.js";
  * @property {import("../../pictures/map.js").Place} [place] on the small map
  * @property {boolean} [isDark]
  * @property {number} [phonesMin] with fewer phones, the talk leaves this beat out
+ * @property {string} [strategy] a shop without it shows only the last frame, which must be true without the moves
  */
 
 /** The names are the beats' links, such as /#mutex. */
 const PLAYS = {
-  opening, purchase, guess, oversold, race, room, mutex, statement, "double-click": doubleClick, paused, token, leader, "lost-reply": lostReply, closing,
+  opening, purchase, guess, oversold, race, room, mutex, transaction, statement, "double-click": doubleClick,
+  paused, token, leader, "lost-reply": lostReply, closing,
 };
 
 /** @type {Record<string, Words>} */

@@ -1,8 +1,10 @@
 // The beats in which Ana and Ben want the last seat. Their requests are real, and wait inside inventory after each step.
 
+import { drawIsolation } from "../../pictures/isolation.js";
 import { drawRace } from "../../pictures/race.js";
 import { emptyScene } from "../../scene.js";
 import { PAGE } from "../feed.js";
+import { LEVELS, TICKETS } from "../isolation-table.js";
 import { INTERRUPTED, expect } from "../shop.js";
 
 /**
@@ -29,12 +31,12 @@ class Director {
     this.shop = shop;
     this.facts = facts;
     this.reveal = reveal;
-    this.setup = setupOf(protection);
+    this.protection = protection;
   }
 
   /** Begins a new scene. */
-  async letAnaRead() {
-    this.facts.scene = (await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, this.setup)).scene;
+  async letAnaRead(protection = this.protection) {
+    this.facts.scene = (await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, setupOf(protection))).scene;
     await this.advance(ANA, READ);
   }
 
@@ -114,6 +116,27 @@ export const race = play("none", [
   (scene) => scene.sellTo(BEN),
   (scene) => scene.writeLate("written"),
 ]);
+
+const inTransactions = play("transaction", [
+  async (scene) => {
+    await scene.letAnaRead();
+    await scene.sellTo(BEN);
+  },
+  (scene) => scene.writeLate("written"),
+  async (scene) => {
+    await scene.letAnaRead("serializable");
+    await scene.sellTo(BEN);
+    await scene.writeLate("refused_change");
+    expect(scene.facts.scene?.columns[ANA].answer === "sold-out");
+  },
+]);
+
+/** @type {import("./index.js").Play<Facts>} Its last frame is the table of lab 13. */
+export const transaction = {
+  ...inTransactions,
+  strategy: "transaction",
+  draw: (facts, frame) => (frame.key ? inTransactions.draw(facts, frame) : drawIsolation(LEVELS, TICKETS)),
+};
 
 export const statement = play("database", [
   async (scene) => {

@@ -89,17 +89,36 @@ export default {
       notes: "Each mutex lets one buyer in, so with two instances, two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. All instances must share one lock: a distributed lock.",
     }],
   },
+  "transaction": {
+    entry: "Try a transaction", question: "Is a transaction enough?", minutes: 2,
+    frames: [{
+      line: "No lock, but each buyer has a transaction.", key: "Repeat the race",
+      notes: "A transaction joins the statements between “begin” and “commit”: the database saves all of them or none. Its isolation level says how well it is protected from other transactions. We put the same read and write into one, at PostgreSQL's default level, “read committed”.",
+    }, {
+      line: "Will the transaction stop Ana’s write?", key: "Run Ana’s write", options: LATE_WRITE,
+      notes: "Ana has begun her transaction, and has read that one seat is free. Her transaction is still open, but Ben did not have to wait. He has bought the seat, and has committed.",
+    }, {
+      line: "By default, a transaction does not stop the race.", key: "Use “serializable”", meanwhile: "The same steps run again, at the strictest level…",
+      notes: "Both transactions have committed without an error. A plain read locks nothing, and this level does not check whether a read is still true. Now we change only the level to the strictest one, “serializable”.",
+    }, {
+      line: "“Serializable” refuses her write, and she retries.", key: "Compare the levels",
+      notes: "PostgreSQL has noticed that the row changed after Ana's read, and has ended her transaction with the error 40001. Your code must then run the whole transaction again. Ana's request did so, and found no free seat.",
+    }, {
+      line: "Not by default. Only “serializable” stops all three.",
+      notes: "A transaction saves all its writes or none. Whether it stops a race depends on its isolation level, and PostgreSQL's default stops none of these. Use “serializable” and retry, or read the counter with “select … for update”. SQLite refuses the second writer, so a test on a laptop can hide the bug.",
+    }],
+  },
   "statement": {
-    entry: "Ask the database", question: "Is one statement enough?", minutes: 2,
+    entry: "Add a condition", question: "Is one statement enough?", minutes: 2,
     frames: [{
       line: "No lock, but the write has a condition.", key: "Repeat the race",
-      notes: "We change only the write. It now tells the database: subtract one seat, but only if one is still free. Ana and Ben run in the same order as before.",
+      notes: "The single statement in that table failed, because it counted other rows. This one checks the row that it changes: subtract one seat, but only if one is still free. Ana reads first, and then Ben buys.",
     }, {
       line: "Will the database stop Ana’s write now?", key: "Run Ana’s write", options: LATE_WRITE,
       notes: "Again Ben has the seat, and what Ana has read is out of date. Look at the end of her statement.",
     }, {
-      line: "If it fits into one statement, you need no lock.",
-      notes: "The database checks and subtracts in one step, so nothing can come between them. Such a write is called atomic. Prefer it whenever you can. A lock is for work that does not fit into one statement, such as a call to another service between the read and the write.",
+      line: "Yes, if its condition is on the row that it changes.",
+      notes: "Writes to one row take turns, so the database checks and subtracts in one step. Such a write is called atomic, and you need no lock of your own. A constraint, such as a unique seat number, is just as safe. A condition that counts other rows is not: two buyers can both count zero tickets.",
     }],
   },
   "double-click": {
@@ -120,7 +139,7 @@ export default {
     entry: "Break the lock", question: "Is the lock enough?", minutes: 3,
     frames: [{
       line: "One seat, two buyers, and the lock.", key: "Send Ana and Ben",
-      notes: "Suppose that our work does not fit into one statement, so we rely on the lock alone. If its holder crashes, the others must not wait for ever. So the holder keeps sending a sign of life, and the lock expires after a few seconds without one.",
+      notes: "A lock is worth it for slow work between read and write: in lab 7, a paid call runs once per sale with the lock, and many times with retries. Here we rely on the lock alone. A crashed holder must not block the others, so the lock expires after a few seconds without a sign of life.",
     }, {
       line: "Ana holds the lock, and Ben waits.", key: "Pause Ana", meanwhile: "Ana is paused, and sends no sign of life…",
       notes: "So far the lock works. But any process can be paused, for example by garbage collection or by a busy machine. From outside, a long pause looks like a crash.",
@@ -166,7 +185,7 @@ export default {
       notes: "The old leader can still write into its own log, but one copy does not count. The other two are a majority, so they continue. There cannot be two majorities, so two leaders cannot both give out the lock.",
     }, {
       line: "In Raft, an entry counts once two of three have it.",
-      notes: "The old leader has dropped the entry that only it had, and has copied the new leader's log. That entry never counted, so no buyer has relied on it. This way to agree on one log is called Raft.",
+      notes: "The old leader has dropped the entry that only it had, which never counted. This way to agree on one log is called Raft. Why not Redis? By default, Redis grants a lock before its replica has a copy. In lab 4, the replica takes over without Ana's lock, and the seat is sold twice. With Raft, it is sold once.",
     }],
   },
   "lost-reply": {
@@ -184,20 +203,21 @@ export default {
     }],
   },
   "closing": {
-    entry: "Sum it up", question: "Three questions for every write", minutes: 1,
+    entry: "Sum it up", question: "How do you protect a write?", minutes: 1,
     frames: [{
       line: "Sell it once, charge it once.", key: "Try it yourself",
       list: [
-        ["Does it fit into one statement?", "Put the condition into the statement."],
-        ["Can it be sent twice?", "Send the same key each time: an idempotency key."],
-        ["Does it need more than one system?", "Use a lock. Check its token, and that your read is still true."],
+        ["A condition on the row, or a constraint", "The condition must be on the row that the statement changes."],
+        ["A row lock, or “serializable” with a retry", "If you must read first, and all the data is in one database."],
+        ["A distributed lock, with its check", "The write checks the token, and the version that was read."],
+        ["Always: a key for retries", "Send the same idempotency key with each try."],
       ],
-      notes: "Think of one write in your own service, and ask these three questions in this order. Often the first two are enough.",
+      notes: "Think of one write in your own service, and take the first of the three that fits. Often that is number 1. A row lock is “select … for update”. A distributed lock is for slow work, or work in several systems. None of the three makes a repeated request safe, so always add the key.",
     }, {
       question: "Where to go next", line: "The README leads to all three.",
       list: [
         ["Choose the order yourself", "“Explore”, at the top of this page, has all the switches."],
-        ["Fix a race in your own language", "The workshop has twelve labs and seven exercises."],
+        ["Fix a race in your own language", "The workshop has thirteen labs and seven exercises."],
         ["Test your own shop", "The load test sends concurrent buyers, and counts the tickets."],
       ],
       notes: "All that you have seen runs on one computer. To continue, run “cargo run -- lab 1”, or read docs/your-service.md.",

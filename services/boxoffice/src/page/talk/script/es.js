@@ -89,17 +89,36 @@ export default {
       notes: "Cada mutex deja pasar a un comprador, así que con dos instancias hay dos dentro al mismo tiempo. Este código es correcto en un portátil, y falla al arrancar una segunda instancia. Todas las instancias deben compartir un solo bloqueo: un bloqueo distribuido.",
     }],
   },
+  "transaction": {
+    entry: "Probar una transacción", question: "¿Basta una transacción?", minutes: 2,
+    frames: [{
+      line: "Sin bloqueo, pero cada uno con su transacción.", key: "Repetir la carrera",
+      notes: "Una transacción une las sentencias entre «begin» y «commit»: se guardan todas o ninguna. Su nivel de aislamiento dice cuánto la protege la base de datos de otras transacciones. Ponemos dentro la misma lectura y escritura, con el nivel por defecto de PostgreSQL: «read committed».",
+    }, {
+      line: "¿Detendrá la transacción la escritura de Ana?", key: "Ana escribe", options: LATE_WRITE,
+      notes: "Ana empezó su transacción y leyó que queda un asiento libre. Su transacción sigue abierta, pero Ben no tuvo que esperar: compró el asiento e hizo commit.",
+    }, {
+      line: "Por defecto, una transacción no evita la carrera.", key: "Usar «serializable»", meanwhile: "Los mismos pasos, con el nivel más estricto…",
+      notes: "Las dos transacciones terminaron sin error. Una lectura normal no bloquea nada, y este nivel no comprueba si lo leído sigue siendo cierto. Ahora solo cambiamos el nivel al más estricto: «serializable».",
+    }, {
+      line: "«Serializable» rechaza su escritura, y ella reintenta.", key: "Comparar niveles",
+      notes: "PostgreSQL notó que la fila cambió después de la lectura de Ana, y terminó su transacción con el error 40001. Tu código debe repetir entonces toda la transacción. La petición de Ana lo hizo, y ya no encontró asiento.",
+    }, {
+      line: "Por defecto, no. Solo «serializable» evita los tres.",
+      notes: "Una transacción guarda todo o nada. Que evite una carrera depende de su nivel de aislamiento, y el habitual de PostgreSQL no evita estas. Usa «serializable» y reintenta, o lee el contador con «select … for update». SQLite rechaza al segundo escritor, y así puede ocultar el fallo.",
+    }],
+  },
   "statement": {
-    entry: "Usar la base de datos", question: "¿Basta una sola sentencia?", minutes: 2,
+    entry: "Añadir una condición", question: "¿Basta una sola sentencia?", minutes: 2,
     frames: [{
       line: "Sin bloqueo, pero la escritura tiene una condición.", key: "Repetir la carrera",
-      notes: "Solo cambiamos la escritura. Ahora le dice a la base de datos: resta un asiento, pero solo si aún queda alguno. Ana y Ben avanzan en el mismo orden que antes.",
+      notes: "La sentencia única de esa tabla falló porque contaba otras filas. Esta comprueba la fila que modifica: resta un asiento, pero solo si aún queda alguno. Primero lee Ana, y después compra Ben.",
     }, {
       line: "¿Se detendrá ahora la escritura de Ana?", key: "Ana escribe", options: LATE_WRITE,
       notes: "Otra vez Ben tiene el asiento, y lo que Ana leyó ya no es cierto. Mira el final de su sentencia.",
     }, {
-      line: "Si cabe en una sentencia, no necesitas bloqueo.",
-      notes: "La base de datos comprueba y resta en un solo paso, así que nada puede ocurrir en medio. Una escritura así se llama atómica. Prefiérela siempre que puedas. El bloqueo es para el trabajo que no cabe en una sentencia, como llamar a otro servicio entre leer y escribir.",
+      line: "Sí, si su condición es sobre la fila que modifica.",
+      notes: "Las escrituras de una fila van por turnos, así que comprobar y restar es un solo paso. Se llama escritura atómica, y no necesitas un bloqueo propio. Una restricción, como un número de asiento único, es igual de segura. Contar otras filas no lo es: ambos pueden contar cero.",
     }],
   },
   "double-click": {
@@ -120,7 +139,7 @@ export default {
     entry: "Romper el bloqueo", question: "¿Basta con el bloqueo?", minutes: 3,
     frames: [{
       line: "Un asiento, dos compradores y el bloqueo.", key: "Enviar a Ana y Ben",
-      notes: "Supongamos que el trabajo no cabe en una sentencia, y confiamos solo en el bloqueo. Si su dueño se cae, los demás no deben esperar para siempre. Por eso el dueño envía señales de vida, y el bloqueo caduca tras unos segundos sin ellas.",
+      notes: "El bloqueo compensa si hay trabajo lento entre leer y escribir: en el laboratorio 7, una llamada costosa se hace una vez por venta con él, y muchas con reintentos. Aquí confiamos solo en el bloqueo. Un dueño caído no debe frenar a los demás, así que caduca tras unos segundos sin señales de vida.",
     }, {
       line: "Ana tiene el bloqueo, y Ben espera.", key: "Pausar a Ana", meanwhile: "Ana está en pausa y no da señales de vida…",
       notes: "Hasta aquí el bloqueo funciona. Pero cualquier proceso puede quedar en pausa, por ejemplo por el recolector de basura o por una máquina saturada. Desde fuera, una pausa larga parece una caída.",
@@ -166,7 +185,7 @@ export default {
       notes: "El líder anterior aún puede escribir en su registro, pero una sola copia no cuenta. Los otros dos son mayoría, y siguen adelante. No puede haber dos mayorías, así que dos líderes no pueden entregar ambos el bloqueo.",
     }, {
       line: "En Raft, una entrada cuenta si la tienen dos de tres.",
-      notes: "El líder anterior descartó la entrada que solo él tenía, y copió el registro del nuevo líder. Esa entrada nunca contó, así que ningún comprador confió en ella. Esta forma de acordar un registro se llama Raft.",
+      notes: "El líder anterior descartó la entrada que solo él tenía. Esta forma de acordar un registro se llama Raft. ¿Y Redis? Por defecto, da el bloqueo antes de copiarlo a su réplica. En el laboratorio 4, la réplica toma el mando sin el bloqueo de Ana, y el asiento se vende dos veces. Con Raft, solo una.",
     }],
   },
   "lost-reply": {
@@ -184,20 +203,21 @@ export default {
     }],
   },
   "closing": {
-    entry: "Resumir", question: "Tres preguntas para cada escritura", minutes: 1,
+    entry: "Resumir", question: "¿Cómo proteges una escritura?", minutes: 1,
     frames: [{
       line: "Véndelo una vez, cóbralo una vez.", key: "Pruébalo tú",
       list: [
-        ["¿Cabe en una sola sentencia?", "Pon la condición dentro de la sentencia."],
-        ["¿Puede enviarse dos veces?", "Envía siempre la misma clave: una clave de idempotencia."],
-        ["¿Necesita más de un sistema?", "Usa un bloqueo. Comprueba su token, y que lo leído siga vigente."],
+        ["Condición sobre la fila, o restricción", "La condición debe ser sobre la fila que la sentencia modifica."],
+        ["Bloqueo de fila, o «serializable» y reintento", "Si debes leer primero, y todo está en una sola base de datos."],
+        ["Bloqueo distribuido, con su control", "La escritura comprueba el token y la versión leída."],
+        ["Siempre: una clave para los reintentos", "Envía la misma clave de idempotencia en cada intento."],
       ],
-      notes: "Piensa en una escritura de tu propio servicio, y hazte estas tres preguntas en este orden. A menudo bastan las dos primeras.",
+      notes: "Piensa en una escritura de tu servicio, y elige la primera opción que sirva. A menudo es la 1. Un bloqueo de fila es «select … for update». El bloqueo distribuido es para trabajo lento, o en varios sistemas. Ninguna de las tres protege de una petición repetida, así que añade siempre la clave.",
     }, {
       question: "Por dónde seguir", line: "El README lleva a los tres.",
       list: [
         ["Elige tú el orden", "«Explorar», arriba en esta página, tiene todos los controles."],
-        ["Arregla una carrera en tu lenguaje", "El taller tiene doce laboratorios y siete ejercicios."],
+        ["Arregla una carrera en tu lenguaje", "El taller tiene trece laboratorios y siete ejercicios."],
         ["Prueba tu propia tienda", "La prueba de carga envía compradores a la vez y cuenta los boletos."],
       ],
       notes: "Todo lo que viste funciona en una sola computadora. Para seguir, ejecuta «cargo run -- lab 1» o lee docs/your-service.md.",
