@@ -155,6 +155,9 @@ async fn send_to_all(
     };
     let request = upstream::copy(request).await?;
     let mut owners = stage.fault_owners().await;
+    // Noted first: if the page closes now, this handler is dropped, and some instances may already have the rule.
+    let is_for_page = owner.is_some();
+    let earlier_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
     let instances = upstream.backends();
     let calls =
         instances.iter().map(async |instance| (instance.url(), instance.send(&request, TIMEOUT).await));
@@ -162,15 +165,18 @@ async fn send_to_all(
     for (url, response) in join_all(calls).await {
         match response {
             Ok(response) if response.status().is_success() => done = Some(response),
-            Ok(refusal) => return Ok(refusal.map(Body::from)),
+            Ok(refusal) => {
+                if is_for_page {
+                    owners.remove(&point);
+                    owners.extend(earlier_owner.map(|owner| (point, owner)));
+                }
+                return Ok(refusal.map(Body::from));
+            }
             Err(_) => unreachable.push(url),
         }
     }
-    if done.is_some() {
-        match owner {
-            Some(owner) => owners.insert(point, owner),
-            None => owners.remove(&point),
-        };
+    if done.is_some() && !is_for_page {
+        owners.remove(&point);
     }
     match done {
         Some(response) if unreachable.is_empty() => Ok(response.map(Body::from)),

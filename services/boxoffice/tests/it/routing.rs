@@ -277,3 +277,26 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
     let problem: Value = unknown.json().await.expect("a problem");
     assert_eq!(problem["type"], "/problems/unknown-fault-point");
 }
+
+#[thorough::only]
+#[tokio::test]
+async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
+    let never_answers = axum::routing::put(std::future::pending::<()>).delete(async || ());
+    let instance = Stub::with(Router::new().route("/v1/faults/{*point}", never_answers));
+    let door = Door::open(Config { inventory_urls: vec![instance.url()], ..config() }).await;
+    let receives = async |method| {
+        let has_come = async || (instance.count(method) > 0).then_some(());
+        testkit::eventually(Duration::from_secs(60), method, has_come).await;
+    };
+    let url = door.url("/v1/faults/inventory.after-hold?page=closed");
+    let arm = async {
+        loop {
+            _ = door.http.put(&url).json(&json!({ "effect": "error=503" })).send().await;
+        }
+    };
+    tokio::select! {
+        () = arm => {}
+        () = receives("PUT") => {}
+    }
+    receives("DELETE").await;
+}
