@@ -68,7 +68,8 @@ impl Experiment {
             }
             Self::DoubleClick => "Each buyer sends the same purchase twice at the same moment.",
             Self::DeliveredTwice => {
-                "Each payment request reaches two instances of the billing service at the same moment."
+                "Each payment request reaches two instances of the billing service at the same moment. If each sends its \
+                 own fresh payment key, the card gateway cannot see that they are the same payment."
             }
             Self::LostReply => {
                 "The card is charged, but the card gateway's reply is lost, so the shop retries. The gateway \
@@ -80,7 +81,8 @@ impl Experiment {
             }
             Self::LeaderFails => {
                 "The locks come from a cluster of servers, and one of them leads. While buyers keep arriving, this \
-                 leader is cut off from the others, which must elect a new one."
+                 leader is cut off from the others, which must elect a new one. A buyer who gets a ticket or the answer \
+                 \"sold out\" counts as served."
             }
         }
     }
@@ -140,7 +142,7 @@ impl ExperimentReport {
                 format!("{count} card{were} charged twice")
             })
         };
-        let yes = || Some(format!("Yes. Without the lock, {}. With the lock, none.", damage()?));
+        let yes = || Some(format!("Yes. Without the lock, {}. With the lock, not one.", damage()?));
         let (short, answer) = match self.name {
             Experiment::LastTickets => ("inventory's lock prevents overselling", yes()?),
             Experiment::DoubleClick => ("checkout's lock prevents the second charge", yes()?),
@@ -149,7 +151,7 @@ impl ExperimentReport {
                 "no lock helps here; a stable payment key does",
                 format!(
                     "A stable payment key. This is not a race, so no lock helps. With a new key for each try, {}. \
-                     With the same key, none.",
+                     With the same key, not one.",
                     damage()?
                 ),
             ),

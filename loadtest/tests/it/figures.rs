@@ -30,8 +30,8 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
 #[tokio::test]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let out = tempfile::tempdir().unwrap();
-    let words = "compare --experiments all --capacity 5 --buyers 30 --rounds 1 \
-                 --no-storm --widen-ms 5 --lock-pass-on-ms 0";
+    let words = "compare --experiments last-tickets,double-click,delivered-twice,lost-reply,paused-holder \
+                 --capacity 5 --buyers 30 --rounds 1 --no-storm --widen-ms 5 --lock-pass-on-ms 0";
     let output = command(words, out.path()).output().await.unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{text}");
@@ -71,11 +71,10 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
             assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
         }
     }
-    let end = text.lines().skip(text.lines().count() - 11).collect::<Vec<_>>().join("\n");
+    let end = text.lines().skip(text.lines().count() - 10).collect::<Vec<_>>().join("\n");
     for row in [
         "experiment service lock alone check refused",
         "a lock holder is paused inventory – 1 0 1",
-        "the lock's leader fails inventory – – 0",
         "30 replies lost, fresh keys billing – – 30 0",
         "30 replies lost, stable keys billing – – 0 0",
     ] {

@@ -85,10 +85,13 @@ async fn a_terminal_gets_one_line_per_experiment_and_the_reason_of_a_failure() {
     }
     let shown = async |flag: &str| {
         let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
-        let words =
-            format!("compare --quick --no-storm --capacity 5 --buyers 20 {flag} --target {}", toy.base());
+        let words = format!(
+            "compare --quick --strategies raft --capacity 5 --buyers 20 {flag} --target {}",
+            toy.base()
+        );
         let mut command = Command::new("python3");
         command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words.split_whitespace());
+        command.env("LOADTEST_DETAILS", "false");
         crate::run(command.current_dir(out.path()).stdin(Stdio::null()).env("TERM", "xterm")).await
     };
     let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));

@@ -2,7 +2,7 @@
 
 use buyers::stats::ServedWithin;
 use buyers::{StrategyReport, StrategyVerdict};
-use ticketing_types::plural;
+use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
 
@@ -81,6 +81,9 @@ impl Chart {
                  the database again, where the others answer \"sold out\" from memory.",
                 names.join(", ")
             );
+        }
+        if shown.iter().any(|it| matches!(it.name, Strategy::Optimistic | Strategy::Serializable)) {
+            note += " optimistic and serializable wait for no lock, but lose time when they repeat a refused write.";
         }
         let bars: Vec<_> = shown.into_iter().map(latency).collect();
         Self {

@@ -2,7 +2,7 @@
 //!
 //! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels keep their size.
 
-use buyers::failover::Failover;
+use buyers::failover::{Failover, SEATS};
 use ticketing_types::Strategy;
 
 use super::axis::Axis;
@@ -37,7 +37,9 @@ impl Plot {
         let pause = seen.longest_pause.map(|pause| {
             ("pause", format!("M{} 0V100H{}V0Z", at(pause.from_ms), at(pause.from_ms + pause.length_ms)))
         });
-        let lines = [("arrived", stairs(&seen.arrivals_ms)), ("good", stairs(&seen.sales_ms))];
+        let seats = format!("M0 {}H100", y.percent(SEATS.into()));
+        let lines =
+            [("seats", seats), ("arrived", stairs(&seen.arrivals_ms)), ("good", stairs(&seen.sales_ms))];
         let marks = moments.map(|(class, ms, label)| (class, at(ms), label)).collect();
         Self { paths: pause.into_iter().chain(lines).collect(), marks, x, y }
     }
