@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use sqlx::{Connection as _, Executor as _};
 use sqlx_postgres::PgConnection;
@@ -135,6 +136,7 @@ async fn ctrl_c_deletes_the_schema() {
 
     Command::new("kill").args(["-s", "INT", &lab.id().unwrap().to_string()]).status().await.unwrap();
     eventually(SOON, "the end of the shop", async || TcpStream::connect(shop).await.err()).await;
+    timeout(Duration::from_secs(2), lab.wait()).await.expect_err("the lab stays until it can clean up");
     user.close().await.unwrap();
     assert_eq!(timeout(SOON, lab.wait()).await.unwrap().unwrap().code(), Some(3));
     assert_eq!(schemas().await, 0);
