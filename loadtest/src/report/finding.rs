@@ -87,7 +87,7 @@ impl Experiment {
         }
     }
 
-    /// Returns a verdict for people. A lost reply is no race, but scripts know its damage under that name.
+    /// Returns a verdict for people. A lost reply is not a race, but scripts know its damage under that name.
     pub(super) fn verdict_in_words(self, verdict: StrategyVerdict) -> &'static str {
         match (self, verdict) {
             (Self::LostReply, StrategyVerdict::RaceReproduced) => "damage",
