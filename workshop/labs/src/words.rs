@@ -6,6 +6,7 @@ pub(crate) type Word = [&'static str; 2];
 macro_rules! words {
     ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(crate) const $name: Word = [$en, $es];)+ };
 }
+pub(crate) use words;
 
 words! {
     // around a lab
