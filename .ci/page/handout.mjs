@@ -1,9 +1,13 @@
 // Gives the whole talk, and prints its slides with their notes as one PDF. The pictures stay drawings, so the file is small.
+// The shop uses SQLite, as under `cargo run`. The part about transactions needs a second shop, on PostgreSQL.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { fileURLToPath } from "node:url";
 import en from "../../services/boxoffice/src/page/talk/script/en.js";
 import es from "../../services/boxoffice/src/page/talk/script/es.js";
+import { withShop } from "./browser.mjs";
 import { checkFigures, hasMissedRace, play, pressKey, settled } from "./talk.mjs";
 
 const TRIES_MAX = 5;
@@ -19,7 +23,7 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "This is a recording. Reading it takes ten minutes.",
-        "#explanation": "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from one run of a real shop on PostgreSQL. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
+        "#explanation": "Ana and Ben click “Buy” on the last seat at the same moment. We will see what goes wrong, and how to prevent it. These pages were recorded from a real shop. When a page asks a question, guess before you turn to the next one. In your own shop, the same slides run live, and some numbers will differ.",
       },
       "race 4": { "#key span": "Let the room buy" },
       "room 2": {
@@ -41,7 +45,7 @@ const WORDS = {
       "opening 0": {
         "#picture .t20": "",
         "#line": "Esto es una grabación. Se lee en diez minutos.",
-        "#explanation": "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real y PostgreSQL. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
+        "#explanation": "Ana y Ben pulsan «Comprar» en el último asiento al mismo tiempo. Veremos qué sale mal y cómo evitarlo. Estas páginas se grabaron con una tienda real. Ante cada pregunta, adivina antes de pasar la página. En tu tienda, la charla funciona en vivo, y algunos números serán distintos.",
       },
       "room 2": {
         "#line": "Varios invitados compraron el mismo asiento.",
@@ -97,12 +101,31 @@ async function recordBeat(shop, page, beat, words, tries = TRIES_MAX) {
   return slides;
 }
 
-/** Returns the bytes of the PDF. */
-export async function recordHandout({ shop, visit }, language) {
-  const [words, slides] = [WORDS[language], []];
+/** Runs `work` with a shop that has new databases on the tests' server, and drops them afterwards. */
+async function withShopOnPostgres(work) {
+  const [server, prefix] = [process.env.TEST_DATABASE_URL, `recording_${randomBytes(6).toString("hex")}`];
+  try {
+    await withShop(work, { flags: ["--database-url", Object.assign(new URL(server), { pathname: prefix }).href] });
+  } finally {
+    const input = `select format('drop database %I with (force)', datname) from pg_database where datname like '${prefix}%' \\gexec`;
+    execFileSync("psql", ["--no-psqlrc", server], { input });
+  }
+}
+
+async function openTalk({ shop, visit }, language) {
   const page = await visit(`/?lang=${language}#token=${shop.token}`, { bypassCSP: true });
   await settled(page);
-  for (const beat of Object.keys(words.script)) slides.push(...await recordBeat(shop, page, beat, words));
+  return page;
+}
+
+/** Returns the bytes of the PDF. */
+export async function recordHandout(world, language) {
+  const [words, slides, page] = [WORDS[language], [], await openTalk(world, language)];
+  for (const beat of Object.keys(words.script)) {
+    const record = async (shop, page) => slides.push(...await recordBeat(shop, page, beat, words));
+    if (beat === "transaction") await withShopOnPostgres(async (second) => record(second.shop, await openTalk(second, language)));
+    else await record(world.shop, page);
+  }
 
   await page.route("**/talk/main.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }));
   await page.goto("/");

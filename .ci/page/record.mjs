@@ -1,9 +1,6 @@
 // Renews the recordings of the talk, each with a new shop: a few beats as the README's animation, and all of them as a PDF.
-// The shops run on PostgreSQL, so that the PDF has the whole part about transactions.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { tool, withShop } from "./browser.mjs";
 import { recordHandout } from "./handout.mjs";
@@ -34,19 +31,8 @@ async function recordAnimation({ shop, visit }) {
   return gif.bytes();
 }
 
-/** Runs `work` with a shop that has new databases on the tests' server, and drops them afterwards. */
-async function withShopOnPostgres(work) {
-  const [server, prefix] = [process.env.TEST_DATABASE_URL, `recording_${randomBytes(6).toString("hex")}`];
-  try {
-    await withShop(work, { flags: ["--database-url", Object.assign(new URL(server), { pathname: prefix }).href] });
-  } finally {
-    const input = `select format('drop database %I with (force)', datname) from pg_database where datname like '${prefix}%' \\gexec`;
-    execFileSync("psql", ["--no-psqlrc", server], { input });
-  }
-}
-
 for (const [name, record, language] of [["talk.gif", recordAnimation], ["talk.pdf", recordHandout, "en"], ["talk.es.pdf", recordHandout, "es"]]) {
-  await withShopOnPostgres(async (world) => {
+  await withShop(async (world) => {
     const bytes = await record(world, language);
     assert(bytes.length < BYTES_MAX[name.split(".").at(-1)], `${name} has ${bytes.length} bytes`);
     writeFileSync(new URL(`../../docs/${name}`, import.meta.url), bytes);
