@@ -59,6 +59,12 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
         ("`update stock set seats = seats - 1\nwhere seats >= 1`", "too few"),
         ("`update report set …, token = $1 where id = $2 and token <= $1`", "cannot run"),
         ("each write says `… and fencing_token <= {token}`", "cannot run"),
+        (
+            "```sql\nbegin; insert into ticket (event_id) values ($event_id);
+            select available from event where event_id = $event_id for update;
+            update event set available = $available_read - 1 where event_id = $event_id; commit;\n```",
+            "deadlock",
+        ),
         (&format!("`{insert}`"), "too many"),
         (&format!("```sql\nbegin isolation level repeatable read; {lock}; {insert}; commit;\n```"), "too many"),
         (

@@ -20,7 +20,7 @@ const TABLES: &str = "
     create table event (event_id bigint primary key, capacity bigint, available bigint,
         version bigint default 0, fencing_token bigint default 0);
     create view stock as select event_id as id, available as seats, fencing_token as token from event;
-    create table ticket (id bigserial, event_id bigint, seat bigint, buyer text, key text);
+    create table ticket (id bigserial, event_id bigint references event, seat bigint, buyer text, key text);
     create table coupon (code bigint, used boolean default false)";
 
 /// The read of a recipe that shows only its write.
@@ -104,7 +104,7 @@ impl Race {
     ) -> Result<[usize; 3], String> {
         let Case { capacity, second: (name, event), .. } = *case;
         self.execute(format!(
-            "delete from event; delete from ticket; delete from coupon; insert into coupon values (1), (2);
+            "delete from ticket; delete from event; delete from coupon; insert into coupon values (1), (2);
             insert into event values (1, {capacity}, {capacity}), (2, {capacity}, {capacity})"
         ))
         .await?;
