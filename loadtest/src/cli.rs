@@ -315,7 +315,8 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_NO_STORM", value_parser = clap::builder::FalseyValueParser::new())]
     pub no_storm: bool,
 
-    /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds
+    /// Exit with 4 when a strategy's median p99 latency is above this many milliseconds. paused-holder and leader-fails pause
+    /// on purpose, and do not count
     #[arg(long, env = "LOADTEST_MAX_P99_MS", value_parser = parse::milliseconds)]
     pub max_p99_ms: Option<f64>,
 }

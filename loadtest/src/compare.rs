@@ -9,7 +9,7 @@ mod scripted;
 
 use anyhow::Context as _;
 use buyers::{StrategyReport, judge};
-use kit_output::out;
+use kit_output::{errln, out};
 use service_kit::Machine;
 use ticketing_types::plural;
 
@@ -93,6 +93,9 @@ fn exit_status(comparison: &Comparison, args: &CompareArgs) -> u8 {
         strategies => strategies,
     };
     let too_slow = args.max_p99_ms.is_some_and(|max_ms| timed.iter().any(|side| misses_p99(side, max_ms)));
+    if too_slow {
+        errln!("too slow: on at least one side, fewer than 99 of 100 buyers were served within --max-p99-ms");
+    }
     judge::exit_status(&sides(|_| true), too_slow)
 }
 

@@ -120,7 +120,11 @@ impl ExperimentReport {
             self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };
         let things = if self.name.is_about_seats() { "Seats" } else { "Cards" };
-        let short = format!("{damage}: {}", sides.join(", "));
+        let mut short = format!("{damage}: {}", sides.join(", "));
+        if let Some(round) = self.failover.as_ref().and(self.sides[0].result.rounds.first()) {
+            short.extend(self.longest_pause_s().map(|seconds| format!("; sales paused for {seconds:.1} s")));
+            short += &format!("; {}", served(round));
+        }
         Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
     }
 

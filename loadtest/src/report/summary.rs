@@ -20,7 +20,7 @@ const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
 /// The words of the cells, and what they mean. "untested" has several causes, so each experiment explains it.
 const WORDS: [(&str, &str); 3] = [
     ("fail", "a promise was broken"),
-    ("unknown", "records or answers are missing, or no requests competed"),
+    ("unknown", "the evidence for a verdict is missing"),
     ("skipped", "the shop cannot run this side"),
 ];
 

@@ -176,7 +176,8 @@ async fn a_missed_threshold_gives_status_4() {
     let compare = async {
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
         let words = "compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target";
-        assert_eq!(loadtest(&format!("{words} {}", toy.base()), out.path()).await.0, Some(4));
+        let (status, text) = loadtest(&format!("{words} {}", toy.base()), out.path()).await;
+        assert!(status == Some(4) && text.contains("too slow"), "{text}");
     };
     tokio::join!(sale("sold == 0"), sale("p99 < 0.001"), compare);
 }

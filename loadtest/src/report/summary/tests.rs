@@ -1,3 +1,4 @@
+use buyers::failover::{Failover, Pause};
 use buyers::judge;
 use clap::Parser as _;
 use rand::rngs::StdRng;
@@ -125,6 +126,18 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
     let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
     assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
     assert!(line.lines().all(|line| line.chars().count() <= 80), "{line}");
+}
+
+#[test]
+fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_buyers() {
+    let name = Experiment::LeaderFails;
+    let mut round = RoundReport { unserved: 105, ..round(name, NoShortage, 0, None) };
+    round.checks.insert(judge::ELECTION.to_owned(), round.checks["I2"].clone());
+    let mut report = experiment(name, |_| vec![round.clone()]);
+    let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
+    report.failover = Some(Failover { longest_pause, ..Failover::default() });
+    let answer = report.finding().answer;
+    assert!(answer.ends_with("untested; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
 }
 
 #[test]
