@@ -78,7 +78,7 @@ impl RedisPair {
 
     /// Waits until the replica has all that the primary has now.
     pub(super) async fn wait_for_replica(&self) -> anyhow::Result<()> {
-        // WAIT covers the writes up to the last one of its own connection.
+        // WAIT covers the writes up to the last one on the same connection.
         let has_copy = async || {
             self.primary.call::<()>(&["incr", "marker"]).await?;
             Ok(self.primary.call::<u32>(&["wait", "1", "100"]).await? == 1)

@@ -14,7 +14,7 @@
  * @property {number[]} owners the columns whose writes were accepted
  *
  * @typedef {object} Check the condition that has refused a write
- * @property {"token" | "version" | "available" | "owner" | "isolation"} by "isolation" is no condition of the statement, but the error 40001
+ * @property {"token" | "version" | "available" | "owner" | "isolation"} by "isolation" is not a condition of the statement, but the error 40001
  * @property {number} [own] the request's value
  * @property {number} [stored] the database row's value; missing if no reported step explains the refusal
  *
