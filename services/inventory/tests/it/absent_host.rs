@@ -30,7 +30,7 @@ async fn relay(mut client: TcpStream, mut server: TcpStream, words: &str) -> io:
         let (mut sent, mut bytes) = (String::new(), Vec::new());
         while requests.read_buf(&mut bytes).await? > 0 {
             sent += &String::from_utf8_lossy(&bytes);
-            if sent.split_once("begin; set local").is_some_and(|(_, since)| since.contains(words)) {
+            if sent.split_once("committed; set local").is_some_and(|(_, since)| since.contains(words)) {
                 return Ok(());
             }
             server.write_all(&bytes).await?;
