@@ -19,7 +19,9 @@ use serde_json::{Map, Value, json};
 use crate::{problem::Problem, shutdown};
 
 /// How long one check may take; a slower dependency counts as not ready.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The reason of an instance that has announced its stop. Its callers read this text.
+pub(crate) const STOPPING: &str = "it is stopping";
 
 /// The dependencies of a service.
 #[derive(Clone, Default)]
@@ -64,7 +66,7 @@ impl Checks {
             checks.insert(name.to_owned(), view);
         }
         if shutdown::is_announced() {
-            failed.push("it is stopping");
+            failed.push(STOPPING);
         }
         if failed.is_empty() {
             return Json(json!({ "status": "ready", "checks": checks })).into_response();

@@ -7,15 +7,17 @@
 //! A 503 with `Retry-After` promises that nothing was done, unless its slug ends in `-unknown`. A problem with
 //! `"outcome": "unknown"` promises nothing, whatever its status is.
 //!
-//! A peer has several instances over one database. Calls alternate between them. An instance that refuses the connection is
-//! skipped. [`Instances`] knows which instances there are.
+//! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each is. The healthiest
+//! take turns, and one that refuses the connection is skipped.
 
+use std::collections::HashMap;
+use std::panic::Location;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Response};
+use parking_lot::Mutex;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
@@ -23,7 +25,7 @@ use serde::de::DeserializeOwned;
 
 use crate::attempts::Attempts;
 pub use crate::client::{causes, http_client, http_client_builder};
-use crate::instances::Instances;
+use crate::instances::{Instances, is_dns_url};
 use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
 use crate::traces;
@@ -85,9 +87,31 @@ pub struct Peer {
 struct Inner {
     name: &'static str,
     instances: Instances,
-    next: AtomicUsize,
+    has_checks: bool,
+    /// Each kind of call has its own counter. With a shared one, two kinds that alternate would each reach only every second
+    /// instance.
+    turns: Mutex<HashMap<Kind, usize>>,
     http: reqwest::Client,
     timeout: Duration,
+}
+
+/// A kind of call is the place in the code that prepares it. The path would not do, because it contains ids.
+type Kind = &'static Location<'static>;
+
+impl Inner {
+    fn next_turn(&self, kind: Kind) -> usize {
+        let mut turns = self.turns.lock();
+        // A random start, so that callers do not all begin with the same instance.
+        let turn = turns.entry(kind).or_insert_with(|| rand::random::<u16>().into());
+        *turn = turn.wrapping_add(1);
+        *turn
+    }
+
+    fn keep_checked(&self) {
+        if self.has_checks {
+            self.instances.keep_checked(&self.http);
+        }
+    }
 }
 
 /// A successful response.
@@ -102,15 +126,40 @@ pub struct Answer<T> {
 impl Peer {
     /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt of a call, unless
     /// the call has its own.
+    ///
+    /// The instances are checked in the background. A list of one is not, because there is nothing to choose.
     pub fn new(
         http: &reqwest::Client,
         name: &'static str,
         base_urls: &[String],
         timeout: Duration,
     ) -> anyhow::Result<Self> {
+        let has_choice = base_urls.len() > 1 || base_urls.iter().any(|url| is_dns_url(url));
+        Self::build(http, name, base_urls, timeout, has_choice)
+    }
+
+    /// Like [`Self::new`], for a caller that runs [`Instances::check`] at its own intervals.
+    pub fn checked_by_caller(
+        http: &reqwest::Client,
+        name: &'static str,
+        base_urls: &[String],
+        timeout: Duration,
+    ) -> anyhow::Result<Self> {
+        Self::build(http, name, base_urls, timeout, false)
+    }
+
+    fn build(
+        http: &reqwest::Client,
+        name: &'static str,
+        base_urls: &[String],
+        timeout: Duration,
+        has_checks: bool,
+    ) -> anyhow::Result<Self> {
         let instances = Instances::new(name, base_urls)?;
-        let next = AtomicUsize::new(rand::random::<u16>().into());
-        Ok(Self { inner: Arc::new(Inner { name, instances, next, http: http.clone(), timeout }) })
+        let inner =
+            Inner { name, instances, has_checks, turns: Mutex::default(), http: http.clone(), timeout };
+        inner.keep_checked();
+        Ok(Self { inner: Arc::new(inner) })
     }
 
     /// The base URLs as they were configured, without a slash at the end.
@@ -124,27 +173,33 @@ impl Peer {
     }
 
     /// Prepares a `GET` request.
+    #[track_caller]
     pub fn get(&self, path: impl Into<String>) -> Call<'_> {
         self.call(Method::GET, path)
     }
 
     /// Prepares a `PUT` request.
+    #[track_caller]
     pub fn put(&self, path: impl Into<String>) -> Call<'_> {
         self.call(Method::PUT, path)
     }
 
     /// Prepares a `POST` request.
+    #[track_caller]
     pub fn post(&self, path: impl Into<String>) -> Call<'_> {
         self.call(Method::POST, path)
     }
 
     /// Prepares a `DELETE` request.
+    #[track_caller]
     pub fn delete(&self, path: impl Into<String>) -> Call<'_> {
         self.call(Method::DELETE, path)
     }
 
+    #[track_caller]
     fn call(&self, method: Method, path: impl Into<String>) -> Call<'_> {
-        Call { peer: &self.inner, request: Outgoing::new(method, path), timeout: self.inner.timeout }
+        let request = Outgoing::new(method, path);
+        Call { peer: &self.inner, kind: Location::caller(), request, timeout: self.inner.timeout }
     }
 }
 
@@ -153,6 +208,7 @@ impl Peer {
 #[must_use = "nothing is sent until `.send()`"]
 pub struct Call<'p> {
     peer: &'p Inner,
+    kind: Kind,
     request: Outgoing,
     timeout: Duration,
 }
@@ -179,11 +235,13 @@ impl Call<'_> {
 
     /// Sends the request once. Skips instances that refuse the connection.
     pub async fn send<T: DeserializeOwned>(&self) -> Result<Answer<T>, CallError> {
-        let Inner { name: peer, instances, next, http, .. } = self.peer;
+        let Inner { name: peer, instances, http, .. } = self.peer;
+        // The peer may have been made outside of a runtime.
+        self.peer.keep_checked();
         instances.wait_for_search().await;
         let (mut request, mut refused) = (self.request.clone(), String::new());
         traces::send(&mut request.headers);
-        for instance in instances.in_turn(next.fetch_add(1, Relaxed)) {
+        for instance in instances.in_turn(self.peer.next_turn(self.kind)) {
             match instance.send(http, &request, self.timeout).await {
                 Ok(response) => return classify(peer, &response),
                 Err(NoResponse::NotSent(why)) => refused = why,

@@ -1,7 +1,7 @@
 //! [`Upstream`]: a service behind the front door. It chooses the instance that gets a client's request.
 //!
-//! The service's [`Peer`] knows which instances there are, from a fixed list or by DNS. For each of them, the front door keeps a
-//! [`Backend`], which adds its health and its load. A request goes to the healthy instance with the least load.
+//! The service's [`Peer`] knows which instances there are, and how healthy each is. For each of them, the front door keeps a
+//! [`Backend`], which adds its load. A request goes to the healthy instance with the least load.
 //!
 //! Two rules decide what happens without a response:
 //!
@@ -18,7 +18,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::HeaderValue;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use parking_lot::Mutex;
 use reqwest::Url;
@@ -56,7 +56,7 @@ impl Upstream {
         authorization: Option<HeaderValue>,
         timeout: Duration,
     ) -> anyhow::Result<Self> {
-        let peer = Peer::new(http, name, urls, OWN_CALL_TIMEOUT)?;
+        let peer = Peer::checked_by_caller(http, name, urls, OWN_CALL_TIMEOUT)?;
         for url in peer.base_urls().iter().filter(|url| !is_dns_url(url)) {
             ensure!(Url::parse(url)?.path() == "/", "{url} has a path; a base URL is http://host:port");
         }
@@ -75,6 +75,11 @@ impl Upstream {
             });
         }
         backends.clone()
+    }
+
+    /// Asks all instances whether they are ready.
+    pub(crate) async fn check(&self) {
+        self.peer.instances().check(&self.http).await;
     }
 
     /// The service as the topology shows it.
@@ -102,6 +107,14 @@ impl Upstream {
         let mut why_no_response = None;
         for backend in self.best_first() {
             match backend.send(request, self.timeout).await {
+                // "Nothing was done" holds only for this copy. The first one may still be executed.
+                Ok(response)
+                    if response.status() == StatusCode::SERVICE_UNAVAILABLE
+                        && why_no_response.is_some()
+                        && !request.method.is_safe() =>
+                {
+                    break;
+                }
                 Ok(response) => return Ok(response.map(Body::from)),
                 Err(NoResponse::NotSent(why)) => why_not_sent = why,
                 Err(NoResponse::Lost(why)) => {
@@ -130,13 +143,13 @@ impl Upstream {
         })
     }
 
-    /// Sorts by health (up, not ready, down), then by the fewest waiting requests, then at random.
+    /// Sorts by health, then by the fewest waiting requests, then at random.
     ///
-    /// An instance that is down stays in the list, because a request to it finds out that it is back.
+    /// An instance that is down stays in the list, because it may be back.
     fn best_first(&self) -> Vec<Arc<Backend>> {
         let mut backends = self.backends();
         backends.sort_by_cached_key(|backend| {
-            (backend.health(), backend.waiting_requests(), rand::random::<u8>())
+            (backend.status(), backend.waiting_requests(), rand::random::<u8>())
         });
         backends
     }

@@ -1,29 +1,19 @@
 //! [`Instance`]: one instance of another service, and how a request reaches it.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::health::{Health, Status};
 use crate::identity::{EXPECTED_RUN, Identity};
+use crate::input;
 use crate::outgoing::{NoResponse, Outgoing};
-
-/// Whether an instance should get requests, best first. An instance of a fixed list is always `Serving`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Status {
-    /// It has become ready, and has answered since then.
-    Serving,
-    /// It still serves requests, but has announced its stop.
-    Stopping,
-    /// It answers, but has not been ready yet.
-    Starting,
-    /// It has not accepted the last connection, or not answered the last check.
-    Unreachable,
-}
 
 /// One instance of a service.
 #[derive(Debug)]
@@ -31,8 +21,10 @@ pub struct Instance {
     url: String,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
-    status: Mutex<Status>,
-    /// Checks in a row that the instance has not answered.
+    health: Mutex<Health>,
+    /// Wakes the requests that wait for a response.
+    given_up: Notify,
+    /// Rounds in a row in which the search by DNS has not found the instance at its address.
     misses: AtomicU32,
     pub(super) forgotten: CancellationToken,
 }
@@ -50,7 +42,8 @@ impl Instance {
         Self {
             url,
             identity,
-            status: status.into(),
+            health: Health::new(status, Instant::now()).into(),
+            given_up: Notify::new(),
             misses: AtomicU32::new(0),
             forgotten: CancellationToken::new(),
         }
@@ -68,23 +61,68 @@ impl Instance {
 
     /// Returns what the last check or request has shown.
     pub fn status(&self) -> Status {
-        *self.status.lock()
+        self.health.lock().status
     }
 
-    /// Records a check that the instance has answered.
-    pub(super) fn note_answer(&self, status: Status) {
-        *self.status.lock() = status;
+    /// Returns why the instance is not serving.
+    pub fn reason(&self) -> Option<String> {
+        self.health.lock().reason.clone()
+    }
+
+    pub(super) fn change_health(&self, change: impl FnOnce(&mut Health)) {
+        let mut health = self.health.lock();
+        let from = health.status;
+        change(&mut health);
+        if health.status != from {
+            let (url, to, detail) = (input::without_password(&self.url), health.status, &health.reason);
+            tracing::info!(%url, ?from, ?to, detail, "the health of an instance changed");
+        }
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.health.lock().is_lost(Instant::now())
+    }
+
+    /// Ends the requests that wait for a response now. Their outcome is unknown.
+    pub(super) fn give_up_requests(&self) {
+        self.given_up.notify_waiters();
+    }
+
+    /// Records that the instance is still at its address.
+    pub(super) fn note_presence(&self) {
         self.misses.store(0, Relaxed);
     }
 
-    /// Records a check without an answer. Returns how many there were in a row.
+    /// Records that the search has not found the instance. Returns how often that has happened in a row.
     pub(super) fn note_miss(&self) -> u32 {
-        *self.status.lock() = Status::Unreachable;
         self.misses.fetch_add(1, Relaxed) + 1
     }
 
-    /// Sends a request, and reads the whole response.
+    /// Sends a request, and reads the whole response. Notes what that shows about the health of the instance.
     pub async fn send(
+        &self,
+        http: &reqwest::Client,
+        request: &Outgoing,
+        limit: Duration,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        let sent_at = Instant::now();
+        let result = tokio::select! {
+            biased;
+            result = self.send_within(http, request, limit) => result,
+            () = self.given_up.notified() => Err(NoResponse::Lost("the instance has stopped answering".to_owned())),
+        };
+        match &result {
+            Ok(_) => {
+                // An overloaded instance can miss the search, and must not be forgotten while it answers requests.
+                self.note_presence();
+                self.change_health(|health| health.note_response(Instant::now()));
+            }
+            Err(error) => self.change_health(|health| health.note_failure(error, sent_at)),
+        }
+        result
+    }
+
+    async fn send_within(
         &self,
         http: &reqwest::Client,
         request: &Outgoing,
@@ -92,12 +130,6 @@ impl Instance {
     ) -> Result<Response<Bytes>, NoResponse> {
         let Some(identity) = &self.identity else { return request.send(http, &self.url, limit).await };
         let result = timeout(limit, self.send_to_run(http, request.clone(), identity.run_id)).await;
-        match result {
-            // An overloaded instance can miss its checks, and must not be forgotten while it answers requests.
-            Ok(Ok(_)) => self.misses.store(0, Relaxed),
-            Ok(Err(NoResponse::NotSent(_))) => *self.status.lock() = Status::Unreachable,
-            _ => {}
-        }
         result.unwrap_or(Err(NoResponse::Timeout))
     }
 

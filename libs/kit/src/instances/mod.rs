@@ -1,22 +1,27 @@
 //! [`Instances`]: the instances of another service, from a fixed list or found by DNS.
 //!
-//! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision 0032):
+//! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision 0032). The health of
+//! an instance does not depend on how it was found.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `name.rs` | looks the name up, and asks an address which instance is there |
-//! | `search.rs` | adds new instances, checks the known ones, and forgets those that have gone |
+//! | `search.rs` | adds new instances, and forgets those that have gone |
+//! | `checks.rs` | asks each instance whether it is ready |
+//! | `health.rs` | decides what checks and requests say about an instance |
 //! | `instance.rs` | sends a request to one instance |
 //!
 //! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
 
+mod checks;
+mod health;
 mod instance;
 mod name;
 mod search;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
@@ -24,7 +29,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use self::instance::{Instance, Status};
+pub use self::health::Status;
+pub use self::instance::Instance;
 use self::name::Name;
 pub use self::name::is_dns_url;
 use self::search::{Known, Search};
@@ -33,12 +39,13 @@ use crate::input;
 /// How long a request waits for the first search, right after the start of the process.
 const FIRST_SEARCH_WITHIN: Duration = Duration::from_secs(3);
 
-/// The instances of one service. Dropping it ends the search.
+/// The instances of one service. Dropping it ends the search and the checks.
 #[derive(Debug)]
 pub struct Instances {
     urls: Vec<String>,
     known: watch::Receiver<Known>,
     _search: Option<AbortOnDropHandle<()>>,
+    checks: OnceLock<AbortOnDropHandle<()>>,
 }
 
 impl Instances {
@@ -56,7 +63,12 @@ impl Instances {
         let runtime = Handle::try_current().context("a dns+http:// URL needs a Tokio runtime")?;
         let known = search.subscribe();
         let task = AbortOnDropHandle::new(runtime.spawn(search.run()));
-        Ok(Self { urls: vec![urls[0].trim().trim_end_matches('/').to_owned()], known, _search: Some(task) })
+        Ok(Self {
+            urls: vec![urls[0].trim().trim_end_matches('/').to_owned()],
+            known,
+            _search: Some(task),
+            checks: OnceLock::new(),
+        })
     }
 
     fn fixed(service: &str, urls: &[String]) -> anyhow::Result<Self> {
@@ -68,7 +80,20 @@ impl Instances {
         }
         let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url))).collect();
         let (_, known) = watch::channel(Known { instances, trouble: None });
-        Ok(Self { urls, known, _search: None })
+        Ok(Self { urls, known, _search: None, checks: OnceLock::new() })
+    }
+
+    /// Starts the checks in the background, unless they run already or there is no Tokio runtime yet.
+    pub(crate) fn keep_checked(&self, http: &reqwest::Client) {
+        if let Ok(runtime) = Handle::try_current() {
+            let start = || runtime.spawn(checks::run(self.known.clone(), http.clone()));
+            self.checks.get_or_init(|| AbortOnDropHandle::new(start()));
+        }
+    }
+
+    /// Asks all instances once whether they are ready, and updates their [`Status`].
+    pub async fn check(&self, http: &reqwest::Client) {
+        checks::check_where(&self.list(), http, |_| true).await;
     }
 
     pub(crate) fn configured_urls(&self) -> &[String] {

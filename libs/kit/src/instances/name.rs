@@ -38,7 +38,7 @@ pub(super) struct Name {
     host: String,
     port: u16,
     /// Keeps no connection open, because a load balancer chooses an instance for each new one.
-    http: reqwest::Client,
+    pub(super) http: reqwest::Client,
 }
 
 impl Name {
@@ -98,11 +98,6 @@ impl Name {
             return Err(NotFound::Foreign(expected.address, "belongs to another instance".to_owned()));
         }
         Ok(identity)
-    }
-
-    pub(super) async fn is_ready(&self, address: SocketAddr) -> bool {
-        let response = self.http.get(format!("http://{address}/readyz")).send().await;
-        response.is_ok_and(|response| response.status().is_success())
     }
 }
 

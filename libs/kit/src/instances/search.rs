@@ -1,7 +1,7 @@
 //! [`Search`]: keeps the list of the instances that are behind a DNS name.
 //!
 //! Three loops run side by side, so that a slow one does not delay the others. The first looks the name up. The second asks the
-//! addresses of the name for new instances. The third checks each known instance at its own address.
+//! addresses of the name for new instances. The third confirms that each known instance is still at its own address.
 //!
 //! Only the third loop removes instances. So a DNS answer that is old, or a DNS server that is down, loses none.
 
@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
-use super::instance::{Instance, Status};
+use super::checks;
+use super::instance::Instance;
 use super::name::{Name, NotFound};
 use crate::identity::Identity;
 
@@ -24,7 +25,7 @@ pub(super) const INSTANCES_MAX: usize = 32;
 const EVERY: Duration = Duration::from_secs(1);
 /// Connections in each round to an address that may be a load balancer. Each can lead to another instance.
 const SAMPLES: usize = 4;
-/// An instance is forgotten after this many failed checks in a row. They take longer than [`DRAIN`](crate::server::DRAIN), so an
+/// An instance is forgotten if it misses this many rounds in a row. They take longer than [`DRAIN`](crate::server::DRAIN), so an
 /// instance that stops can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
 
@@ -83,12 +84,12 @@ impl Search {
                 self.find_new().await;
             }
         };
-        let check = async {
+        let confirm = async {
             loop {
-                tokio::join!(self.check_known(), sleep(EVERY));
+                tokio::join!(self.confirm_known(), sleep(EVERY));
             }
         };
-        tokio::join!(look_up, find, check);
+        tokio::join!(look_up, find, confirm);
     }
 
     pub(super) fn note_lookup(&self, lookup: Result<Vec<SocketAddr>, String>) {
@@ -127,7 +128,7 @@ impl Search {
             self.name.confirm(&identity).await?;
         }
         if let Some(instance) = self.add(&identity) {
-            self.update_status(&instance, &identity).await;
+            checks::check(&instance, &self.name.http).await;
         }
         Ok(())
     }
@@ -153,15 +154,15 @@ impl Search {
     }
 
     /// Asks each known instance whether it is still there.
-    pub(super) async fn check_known(&self) {
+    pub(super) async fn confirm_known(&self) {
         let instances = self.known.borrow().instances.clone();
-        join_all(instances.iter().map(|instance| self.check(instance))).await;
+        join_all(instances.iter().map(|instance| self.confirm(instance))).await;
     }
 
-    async fn check(&self, instance: &Arc<Instance>) {
+    async fn confirm(&self, instance: &Arc<Instance>) {
         let Some(expected) = &instance.identity else { return };
         match self.name.confirm(expected).await {
-            Ok(identity) => self.update_status(instance, &identity).await,
+            Ok(_) => instance.note_presence(),
             Err(why @ NotFound::Foreign(..)) => self.forget(instance, &why),
             Err(why @ NotFound::NoAnswer(..)) => {
                 if instance.note_miss() >= MISSES_MAX {
@@ -171,22 +172,14 @@ impl Search {
         }
     }
 
-    /// Asks `/readyz` only until the instance serves, because that answer needs the database and the lock cluster.
-    async fn update_status(&self, instance: &Instance, answer: &Identity) {
-        let status = if answer.stopping {
-            Status::Stopping
-        } else if instance.status() == Status::Serving || self.name.is_ready(answer.address).await {
-            Status::Serving
-        } else {
-            Status::Starting
-        };
-        instance.note_answer(status);
-    }
-
     fn forget(&self, instance: &Arc<Instance>, why: &NotFound) {
         let name = instance.name().unwrap_or_default();
         tracing::info!(service = self.name.service, name, %why, "an instance has gone");
-        self.known.send_modify(|known| known.instances.retain(|other| !Arc::ptr_eq(other, instance)));
+        self.known.send_modify(|known| {
+            known.instances.retain(|other| !Arc::ptr_eq(other, instance));
+            // If this was the last instance, an older trouble would be shown as the reason.
+            known.trouble = Some(why.to_string());
+        });
         instance.forgotten.cancel();
     }
 

@@ -65,13 +65,22 @@ impl Caller {
     fn with_dns_answer(addresses: &[SocketAddr]) -> Self {
         let search = Search::new(Name::parse("demo", &format!("dns+http://{HOST}:1")).unwrap());
         search.note_lookup(Ok(addresses.to_vec()));
-        Self { instances: Instances { urls: Vec::new(), known: search.subscribe(), _search: None }, search }
+        Self {
+            instances: Instances {
+                urls: Vec::new(),
+                known: search.subscribe(),
+                _search: None,
+                checks: OnceLock::new(),
+            },
+            search,
+        }
     }
 
     async fn search_until(&self, what: &str, is_done: impl Fn() -> bool) {
         testkit::eventually(WITHIN, what, async || {
             self.search.find_new().await;
-            self.search.check_known().await;
+            self.search.confirm_known().await;
+            self.instances.check(&http_client()).await;
             is_done().then_some(())
         })
         .await;
@@ -117,13 +126,13 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "one refusal is enough to skip it");
     for _ in 0..MISSES_MAX {
         assert_eq!(caller.instances.list().len(), 3);
-        caller.search.check_known().await;
+        caller.search.confirm_known().await;
     }
     assert_eq!(caller.instances.list().len(), 2);
 }
 
 #[tokio::test]
-async fn a_new_instance_gets_requests_when_it_is_ready() {
+async fn an_instance_gets_requests_only_while_it_is_ready() {
     let is_ready = Arc::new(AtomicBool::new(false));
     let slow = HttpService::new("demo", "b").ready_if("database", is_ready.clone(), |is_ready| async move {
         if is_ready.load(SeqCst) { Ok(()) } else { Err("not yet") }
@@ -134,6 +143,21 @@ async fn a_new_instance_gets_requests_when_it_is_ready() {
     is_ready.store(true, SeqCst);
     caller.expect(&[Status::Serving; 2]).await;
     assert_eq!(caller.first_choices(2), ["a", "b"]);
+    is_ready.store(false, SeqCst);
+    caller.expect(&[Status::Serving, Status::Unready]).await;
+    assert_eq!(caller.first_choices(2), ["a", "a"]);
+}
+
+#[tokio::test]
+async fn an_old_trouble_does_not_explain_a_new_outage() {
+    let server = Server::demo("a");
+    let caller = Caller::with_dns_answer(&[server.0.addr]);
+    caller.search.note_lookup(Err("DNS is down".into()));
+    caller.expect(&[Status::Serving]).await;
+    server.stop().await;
+    caller.expect(&[]).await;
+    let reason = caller.instances.why_none().unwrap();
+    assert!(reason.contains("does not answer"), "{reason}");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 mod answers;
 mod ending;
 mod faults;
+mod instances;
 mod peer;
 mod profile;
 mod reserved;

@@ -93,14 +93,16 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     read(&state, request).await.map(Json)
 }
 
-/// Sends the request to the last known leader, then to the other nodes. Only the fields of `T` reach the client.
+/// Sends the request to the healthiest nodes, the last known leader first. Only the fields of `T` reach the client.
 async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
     let mut request = upstream::copy(request).await?;
     // The answer to `HEAD` would have no body to read.
     request.method = Method::GET;
     let leader = state.leader();
     let mut nodes = state.nodes.backends();
-    nodes.sort_by_key(|node| leader.as_ref().is_none_or(|leader| leader.url() != node.url()));
+    nodes.sort_by_cached_key(|node| {
+        (node.status(), leader.as_ref().is_none_or(|leader| leader.url() != node.url()))
+    });
     let mut causes = Vec::new();
     for node in nodes {
         causes.push(match node.send(&request, TIMEOUT).await {

@@ -1,7 +1,4 @@
-//! [`Backend`]: an instance, together with what the front door knows about its load and its health.
-//!
-//! The health comes from the prober (`workers/prober.rs`), a task that asks each instance at intervals whether it is ready. A request
-//! whose connection is refused also notes that, so the next request avoids the instance without waiting for the prober.
+//! [`Backend`]: an instance, together with the load that the front door has put on it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -9,7 +6,6 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::http::{HeaderValue, header};
-use parking_lot::Mutex;
 use service_kit::instances::{Instance, Status};
 use service_kit::{NoResponse, Outgoing};
 
@@ -23,8 +19,6 @@ pub(crate) struct Backend {
     authorization: Option<HeaderValue>,
     /// Requests that wait for a response.
     waiting: AtomicUsize,
-    /// The health that was noted last, and the reason if it is not `Up`.
-    health: Mutex<(Health, Option<String>)>,
 }
 
 impl Backend {
@@ -33,7 +27,7 @@ impl Backend {
         http: reqwest::Client,
         authorization: Option<HeaderValue>,
     ) -> Self {
-        Self { instance, http, authorization, waiting: AtomicUsize::default(), health: Mutex::default() }
+        Self { instance, http, authorization, waiting: AtomicUsize::default() }
     }
 
     pub(super) fn is_for(&self, instance: &Arc<Instance>) -> bool {
@@ -65,39 +59,23 @@ impl Backend {
         let _waiting = Waiting(&self.waiting);
         let mut request = request.clone();
         request.headers.extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
-        let mut response = self.instance.send(&self.http, &request, timeout).await.inspect_err(|error| {
-            if let NoResponse::NotSent(why) = error {
-                self.note(Health::Down, Some(why.clone()));
-            }
-        })?;
+        let mut response = self.instance.send(&self.http, &request, timeout).await?;
         *response.headers_mut() = headers_for_client(response.headers());
         Ok(response)
     }
 
-    /// Returns the health that was noted last, unless the search by DNS knows of a problem. For example, an instance that was
-    /// just found is still `Starting`, and the prober has not asked it yet.
-    pub(crate) fn health(&self) -> Health {
-        let noted = self.health.lock().0;
-        match (self.instance.status(), noted) {
-            (Status::Unreachable, _) => Health::Down,
-            (Status::Starting | Status::Stopping, Health::Up) => Health::Unready,
-            _ => noted,
-        }
-    }
-
-    /// Remembers the health of the instance, and logs a change.
-    pub(crate) fn note(&self, health: Health, detail: Option<String>) {
-        let mut known = self.health.lock();
-        if known.0 != health {
-            tracing::info!(url = %self.url(), from = ?known.0, to = ?health, detail, "the health of an instance changed");
-        }
-        *known = (health, detail);
+    pub(crate) fn status(&self) -> Status {
+        self.instance.status()
     }
 
     /// The instance as the topology shows it.
     pub(crate) fn view(&self) -> InstanceView {
-        let detail = self.health.lock().1.clone();
+        let health = match self.status() {
+            Status::Serving => Health::Up,
+            Status::Stopping | Status::Unready | Status::Starting | Status::Silent => Health::Unready,
+            Status::Unreachable => Health::Down,
+        };
         let instance = self.instance.name().map(str::to_owned);
-        InstanceView { url: self.url().to_owned(), instance, health: self.health(), detail }
+        InstanceView { url: self.url().to_owned(), instance, health, detail: self.instance.reason() }
     }
 }

@@ -1,7 +1,7 @@
 //! Asks all instances whether they are ready, and keeps the topology that the page shows.
 //!
-//! A request that finds an instance down notes that itself. The prober finds out that an instance is back, or runs but is
-//! not ready. While a page is open, it also reads the list of locks.
+//! The checks are those of [`service_kit::instances`], which all callers use. While a page is open, the prober also reads the
+//! list of locks.
 //!
 //! Without a majority, these checks take seconds. The status of each lock node needs no majority, so it is read again
 //! meanwhile: that is when the page must be up to date.
@@ -14,13 +14,13 @@ use axum::http::StatusCode;
 use futures::future::{join_all, pending};
 use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
-use service_kit::{NoResponse, Outgoing, repeat};
+use service_kit::{Outgoing, repeat};
 
-use crate::domain::topology::{ClusterView, Health, NodeView, worth_showing};
+use crate::domain::topology::{ClusterView, Health, InstanceView, NodeView, worth_showing};
 use crate::state::AppState;
 use crate::upstream::{Backend, Upstream};
 
-/// How long an instance may take to respond.
+/// How long a lock node may take to respond.
 const TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Probes until the front door stops.
@@ -34,61 +34,42 @@ pub(crate) async fn run(state: AppState, every: Duration) {
 async fn probe_all(state: &AppState, every: Duration) -> Result<(), Infallible> {
     let positions = || 0..state.nodes.backends().len();
     let checks = async {
-        let instances: Vec<_> = state.services.iter().flat_map(Upstream::backends).collect();
-        let probes = join_all(instances.iter().map(|instance| probe(instance)));
-        tokio::join!(probes, join_all(positions().map(|at| probe_node(state, at))));
+        let checks = join_all(state.services.iter().chain([&state.nodes]).map(Upstream::check));
+        let (_, answers) = tokio::join!(checks, join_all(positions().map(|at| read_status(state, at))));
         if state.locks.receiver_count() > 0
             && let Some(leader) = state.leader()
             && let Some(locks) = read_locks(&leader).await
         {
             state.locks.send_replace(locks);
         }
+        answers
     };
     let meanwhile = async {
         join_all(positions().map(|at| follow_status(state, at, every))).await;
-        pending::<()>().await;
+        pending().await
     };
-    tokio::select! {
-        () = checks => {}
-        () = meanwhile => {}
-    }
+    let answers = tokio::select! {
+        answers = checks => answers,
+        never = meanwhile => never,
+    };
     state.topology.send_modify(|topology| {
         topology.services = state.services.iter().map(|service| service.view()).collect();
-        for (view, node) in topology.cluster.nodes.iter_mut().zip(state.nodes.backends().iter()) {
-            view.instance = node.view();
+        for ((view, node), answer) in
+            topology.cluster.nodes.iter_mut().zip(state.nodes.backends()).zip(answers)
+        {
+            view.instance = view_of_node(&node, answer);
         }
     });
     Ok(())
 }
 
-async fn probe(instance: &Backend) {
-    let (health, detail) = match instance.send(&Outgoing::get("/readyz"), TIMEOUT).await {
-        Ok(response) if response.status().is_success() => (Health::Up, None),
-        Ok(response) => {
-            #[derive(Deserialize)]
-            struct Problem {
-                detail: String,
-            }
-            let problem = serde_json::from_slice(response.body()).ok();
-            let detail = problem.map(|Problem { detail }| detail);
-            (Health::Unready, Some(detail.unwrap_or_else(|| format!("it responded {}", response.status()))))
-        }
-        Err(NoResponse::NotSent(_)) => return, // already noted
-        Err(NoResponse::Lost(why)) => (Health::Down, Some(why)),
-        Err(NoResponse::Timeout) => (Health::Unready, Some("it did not respond in time".to_owned())),
-    };
-    instance.note(health, detail);
-}
-
-/// Reads the status of a lock node, and probes it.
-async fn probe_node(state: &AppState, at: usize) {
-    let node = &state.nodes.backends()[at];
-    if read_status(state, at).await == Some(StatusCode::UNAUTHORIZED) {
-        let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN";
-        node.note(Health::Unready, Some(detail.to_owned()));
-    } else {
-        probe(node).await;
+/// Returns a lock node as the topology shows it. `answer` is what it has said when it was asked for its status.
+fn view_of_node(node: &Backend, answer: Option<StatusCode>) -> InstanceView {
+    if answer != Some(StatusCode::UNAUTHORIZED) {
+        return node.view();
     }
+    let detail = "it rejected the front door's token: check LOCK_CLIENT_TOKEN".to_owned();
+    InstanceView { health: Health::Unready, detail: Some(detail), ..node.view() }
 }
 
 async fn follow_status(state: &AppState, at: usize, every: Duration) {

@@ -107,6 +107,8 @@ async fn after_a_lost_answer_only_what_is_safe_is_sent_again() {
         "a key makes it safe"
     );
     assert_eq!(asked("POST /v1/purchases"), (1, 1));
+    assert_eq!(send(reqwest::Method::POST, "/v1/purchases/1/cancel", None).await.status(), 200);
+    assert_eq!(asked("POST /v1/purchases/1/cancel"), (1, 1));
 
     // Only checkout reads the key.
     for (path, key) in [("/v1/purchases", None), ("/v1/events", Some("k"))] {
@@ -128,6 +130,21 @@ async fn what_was_sent_and_lost_stays_unknown_when_nobody_else_is_there() {
     door.sees(&nobody(), "down").await;
     let answer = door.get("/v1/events").await;
     let problem: Value = answer.json().await.expect("a problem");
+    assert_eq!(problem["type"], "/problems/outcome-unknown", "{problem}");
+}
+
+#[tokio::test]
+async fn what_was_sent_and_lost_stays_unknown_when_the_next_instance_is_busy() {
+    let busy = async || service_kit::Problem::busy("lock-unavailable", std::time::Duration::from_secs(1));
+    let (a, b) = (Stub::echo("a"), Stub::with(axum::Router::new().fallback(busy)));
+    a.set(Mode::LosesAnswers);
+    b.set(Mode::Unready); // so that `a` is asked first
+    let door = Door::open(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
+    door.sees(&b.url(), "unready").await;
+    door.sees(&a.url(), "up").await;
+    let answer = door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k").send().await;
+    let problem: Value = answer.expect("an answer").json().await.expect("a problem");
+    assert_eq!((a.count("POST"), b.count("POST")), (1, 1));
     assert_eq!(problem["type"], "/problems/outcome-unknown", "{problem}");
 }
 

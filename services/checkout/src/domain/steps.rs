@@ -56,7 +56,7 @@ impl Checkout {
         let upstream = self.upstream(context);
         let send = || upstream.authorize(&purchase.id, &request);
         match self.faults.at(PAYMENT_REQUEST, context).scope(purchase.id.as_str()).hit().await {
-            // Calls alternate between the instances, so the copy goes to the other one.
+            // The healthy instances take turns, so the copy goes to another one.
             Ok(Some(Effect::Duplicate)) => {
                 let (first, copy) = tokio::join!(send(), send());
                 first.or(copy)

@@ -9,13 +9,13 @@ use lock_api::{Holder, Lock};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use service_kit::breakpoints::Orders;
+use service_kit::instances::Status;
 use service_kit::{Outgoing, Problem};
 use ticketing_types::header::{BREAKPOINTS, IDEMPOTENCY_KEY};
 use ticketing_types::stepping::{GuardedRow, Report, TIME_MAX};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::domain::audit::{Statements, judge};
-use crate::domain::topology::Health;
 use crate::records;
 use crate::stage::domain::scene::{Challenge, Scene};
 use crate::state::AppState;
@@ -141,7 +141,7 @@ impl Purchase {
             request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
             request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
             for instance in
-                service.backends().into_iter().filter(|instance| instance.health() != Health::Down)
+                service.backends().into_iter().filter(|instance| instance.status() < Status::Unreachable)
             {
                 let request = request.clone();
                 calls.push(

@@ -1,0 +1,67 @@
+//! Asks the instances of a service whether they are ready, the same way for a fixed list and for DNS.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use http::Response;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::search::Known;
+use super::{Instance, Status};
+use crate::health::{CHECK_TIMEOUT, STOPPING};
+use crate::outgoing::Outgoing;
+use crate::problem::Problem;
+
+/// The pause between the checks of a serving instance.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause for any other instance. It is short, because an experiment that follows a fault may need both instances.
+const PAUSE_WHILE_SICK: Duration = Duration::from_millis(200);
+/// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not silent.
+const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
+
+/// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of the others.
+pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
+    let repeat = async |pause, is_serving| {
+        loop {
+            sleep(pause).await;
+            let all = known.borrow().instances.clone();
+            check_where(&all, &http, move |status| (status == Status::Serving) == is_serving).await;
+        }
+    };
+    tokio::join!(repeat(PAUSE, true), repeat(PAUSE_WHILE_SICK, false));
+}
+
+/// Checks the instances whose status is wanted, and ends the requests that wait for a lost one.
+pub(super) async fn check_where(
+    all: &[Arc<Instance>],
+    http: &reqwest::Client,
+    is_wanted: impl Fn(Status) -> bool,
+) {
+    let wanted: Vec<_> = all.iter().filter(|instance| is_wanted(instance.status())).collect();
+    join_all(wanted.iter().map(|instance| check(instance, http))).await;
+    // Without a better instance, waiting is still the best chance of a request.
+    if all.iter().any(|instance| instance.status() < Status::Unreachable) {
+        wanted.iter().filter(|instance| instance.is_lost()).for_each(|instance| instance.give_up_requests());
+    }
+}
+
+pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
+    match instance.send(http, &Outgoing::get("/readyz"), TIMEOUT).await.map(|response| read(&response)) {
+        Ok((status, reason)) => instance.change_health(|health| health.note_check(status, reason)),
+        Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
+    }
+}
+
+fn read(response: &Response<Bytes>) -> (Status, Option<String>) {
+    if response.status().is_success() {
+        return (Status::Serving, None);
+    }
+    let problem = Problem::decode(response.status(), response.headers(), response.body());
+    let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
+    let reason = reason.unwrap_or_else(|| format!("it responded {}", response.status()));
+    let has_no_other_trouble = reason.strip_prefix("not ready: ") == Some(STOPPING);
+    (if has_no_other_trouble { Status::Stopping } else { Status::Unready }, Some(reason))
+}

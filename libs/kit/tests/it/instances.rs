@@ -1,0 +1,146 @@
+//! Which instance of a fixed list gets a call.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::{Json, Router};
+use service_kit::instances::Status;
+use service_kit::{CallError, Hosts, Peer, http_client};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::support::WITHIN;
+
+/// No test ends by this timeout.
+const NEVER: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mode {
+    Well,
+    Unready(&'static str),
+    Frozen,
+}
+
+/// Instances that answer each call with their position in the list.
+struct Service {
+    modes: Vec<watch::Sender<Mode>>,
+    urls: Vec<String>,
+}
+
+impl Service {
+    fn start(modes: &[Mode]) -> Self {
+        let modes: Vec<_> = modes.iter().copied().map(watch::Sender::new).collect();
+        let start = |at: usize| {
+            let answer = async move |State(mut mode): State<watch::Receiver<Mode>>, uri: Uri| {
+                let mode = *mode.wait_for(|mode| *mode != Mode::Frozen).await.unwrap();
+                match (mode, uri.path()) {
+                    (Mode::Unready(why), "/readyz") => {
+                        let problem = service_kit::Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready");
+                        Err(problem.detail(format!("not ready: {why}")))
+                    }
+                    _ => Ok(Json(at)),
+                }
+            };
+            let router = Router::new().fallback(answer).with_state(modes[at].subscribe());
+            let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let running = service_kit::serve(listener, router, Hosts::default(), CancellationToken::new());
+            format!("http://{}", running.addr)
+        };
+        Self { urls: (0..modes.len()).map(start).collect(), modes }
+    }
+
+    /// Returns a peer whose view of the instances changes only when the test checks them.
+    fn peer(&self) -> Peer {
+        Peer::checked_by_caller(&http_client(), "demo", &self.urls, NEVER).unwrap()
+    }
+}
+
+fn statuses(peer: &Peer) -> Vec<Status> {
+    peer.instances().list().iter().map(|instance| instance.status()).collect()
+}
+
+async fn check_until(peer: &Peer, expected: &[Status]) {
+    testkit::eventually(WITHIN, &format!("{expected:?}"), async || {
+        peer.instances().check(&http_client()).await;
+        (statuses(peer) == expected).then_some(())
+    })
+    .await;
+}
+
+async fn call(peer: &Peer) -> Result<usize, CallError> {
+    Ok(peer.put("/work").send().await?.body)
+}
+
+/// Returns how many of six calls each instance gets.
+async fn shares(peer: &Peer) -> Vec<usize> {
+    let mut shares = vec![0; peer.base_urls().len()];
+    for _ in 0..6 {
+        shares[call(peer).await.unwrap()] += 1;
+    }
+    shares
+}
+
+#[tokio::test]
+async fn each_kind_of_call_is_spread_evenly_over_any_number_of_instances() {
+    for count in 1..=6 {
+        let service = Service::start(&vec![Mode::Well; count]);
+        let (peer, mut calls) = (service.peer(), vec![[0; 2]; count]);
+        for id in 0..10 * count {
+            calls[peer.post(format!("/holds/{id}")).send::<usize>().await.unwrap().body][0] += 1;
+            calls[peer.post(format!("/holds/{id}/confirm")).send::<usize>().await.unwrap().body][1] += 1;
+        }
+        assert_eq!(calls, vec![[10, 10]; count]);
+    }
+}
+
+#[tokio::test]
+async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
+    use Status::{Serving, Stopping, Unready};
+    let (well, sick, stopping) = (Mode::Well, Mode::Unready("database"), Mode::Unready("it is stopping"));
+    let service = Service::start(&[well; 3]);
+    let peer = service.peer();
+    for (modes, expected, calls) in [
+        ([well, sick, well], [Serving, Unready, Serving], [3, 0, 3]),
+        ([well, sick, stopping], [Serving, Unready, Stopping], [6, 0, 0]),
+        ([sick, sick, stopping], [Unready, Unready, Stopping], [0, 0, 6]),
+        ([sick; 3], [Unready; 3], [2; 3]),
+        ([well; 3], [Serving; 3], [2; 3]),
+    ] {
+        service.modes.iter().zip(modes).for_each(|(instance, mode)| _ = instance.send_replace(mode));
+        check_until(&peer, &expected).await;
+        assert_eq!(shares(&peer).await, calls, "{expected:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers() {
+    let (all_frozen, one_frozen) =
+        (Service::start(&[Mode::Frozen; 2]), Service::start(&[Mode::Well, Mode::Frozen]));
+    let without_choice = async {
+        let peer = all_frozen.peer();
+        let thaw = async {
+            for _ in 0..2 {
+                check_until(&peer, &[Status::Silent; 2]).await;
+            }
+            tokio::task::yield_now().await;
+            all_frozen.modes.iter().for_each(|instance| _ = instance.send_replace(Mode::Well));
+        };
+        tokio::join!(call(&peer), thaw).0.unwrap();
+    };
+    let with_choice = async {
+        let peer = Peer::new(&http_client(), "demo", &one_frozen.urls, NEVER).unwrap();
+        let calls = tokio::join!(call(&peer), call(&peer));
+        let (Ok(0), Err(error)) = (calls.0.clone().or(calls.1.clone()), calls.0.and(calls.1)) else {
+            panic!("two calls at once must go to two instances")
+        };
+        assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+        assert_eq!(statuses(&peer)[1], Status::Silent);
+
+        one_frozen.modes[1].send_replace(Mode::Well);
+        testkit::eventually(WITHIN, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
+            .await;
+    };
+    let both = async { tokio::join!(without_choice, with_choice) };
+    tokio::time::timeout(Duration::from_secs(120), both).await.expect("a call still waits");
+}
