@@ -108,9 +108,16 @@ impl Program {
         self.wait(within).await
     }
 
-    /// Pauses the program with SIGSTOP. Its connections stay open.
+    /// Pauses the program with SIGSTOP, and waits until it has stopped. Its connections stay open.
     pub async fn pause(&self) {
         self.signal("STOP").await;
+        // On a busy machine, its other threads run until one thread has received the signal.
+        let pid = self.pid().expect("it has got the signal").to_string();
+        crate::eventually(Duration::from_secs(60), &format!("{} to stop", self.name), async || {
+            let state = Command::new("ps").args(["-o", "state=", "-p", &pid]).output().await;
+            state.expect("the command `ps` runs").stdout.contains(&b'T').then_some(())
+        })
+        .await;
     }
 
     /// Continues a paused program.

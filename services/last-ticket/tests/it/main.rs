@@ -13,7 +13,8 @@
 //! | [`switchover`] | PostgreSQL's standby is promoted during a sale |
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
-//! | [`processes`] | services as separate programs, killed in turn |
+//! | [`any_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
+//! | [`processes`] | services as separate programs, with embedded members |
 //! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
 //! | [`neighbours`] | one buyer does not harm the others, and leaves nothing behind |
@@ -42,6 +43,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
+mod any_instance;
 mod api_document;
 mod audit;
 mod cannot_write;

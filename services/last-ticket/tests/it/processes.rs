@@ -1,47 +1,20 @@
-//! Every service is a separate program, and some are killed in the middle of a burst: the leader of the lock cluster, an
-//! inventory, a billing, a checkout.
-//!
-//! Buyers retry under the same key when an answer asks for it. Each gets a ticket or a refusal in the end, because the front
-//! door is not killed.
+//! Services as separate programs: their members of the lock cluster, and their threads.
 
-use std::time::{Duration, Instant};
+use testkit::eventually;
 
-use testkit::{eventually, wait_ready};
-use ticketing_types::Strategy;
-
-use crate::support::crowd::{assert_allowed, outcomes};
-use crate::support::door::{WITHIN, assert_kept};
 use crate::support::program::READY_WITHIN;
-use crate::support::programs::{HOSTS, Name, Programs, Wiring};
-use crate::support::{Crowd, Manner, order};
-
-const CAPACITY: u32 = if thorough::enabled!() { 25 } else { 15 };
-const BUYERS: u32 = if thorough::enabled!() { 60 } else { 25 };
-/// Kill the process after this many sales.
-const SALES: u64 = 5;
-/// How long the process is down.
-const AWAY: Duration = Duration::from_secs(2);
-
-#[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_killed_during_a_burst_nobody_is_sold_or_charged_wrongly() {
-    service_kit::limits::raise_nofile();
-    let mut programs = Programs::start(Wiring::Any).await;
-    let leader = programs.lock_leader().await;
-    for (burst, victim) in [leader, ("inventory", 1), ("billing", 1), ("checkout", 1)].into_iter().enumerate()
-    {
-        survives(&mut programs, &format!("burst-{burst}"), victim).await;
-    }
-}
+use crate::support::programs::{HOSTS, Programs, Wiring};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_services_are_the_lock_cluster_and_survive_the_loss_of_its_leader() {
-    service_kit::limits::raise_nofile();
+async fn three_services_are_the_lock_cluster_and_none_runs_without_its_member() {
     let mut programs = Programs::start(Wiring::Embedded).await;
     // It has no --lock-urls, and is only ready if it can acquire locks.
-    wait_ready(READY_WITHIN, &format!("http://127.0.0.1:{}", programs.door.ports().inventory[0])).await;
-    let leader = programs.door.lock_leader().await as usize;
-    survives(&mut programs, "burst", HOSTS[leader - 1]).await;
+    programs.wait_ready(HOSTS[0]).await;
+    eventually(READY_WITHIN, "the front door to know each host", async || {
+        let nodes = programs.door.get("/v1/topology").await.body["cluster"]["nodes"].take();
+        (0..3).all(|at| nodes[at]["hosted_by"].is_string()).then_some(())
+    })
+    .await;
 
     programs.kill(HOSTS[1]).await;
     let nodes = eventually(READY_WITHIN, "the front door to miss member 2", async || {
@@ -51,35 +24,6 @@ async fn three_services_are_the_lock_cluster_and_survive_the_loss_of_its_leader(
     .await;
     assert_eq!([0, 1, 2].map(|at| &nodes[at]["hosted_by"]), ["inventory-1", "billing-1", "checkout-1"]);
     assert_eq!(programs.run_without_lock_data(2).await.code(), Some(1), "a refused member stops its service");
-}
-
-async fn survives(programs: &mut Programs, event: &str, victim: Name) {
-    let started = Instant::now();
-    let door = programs.door.clone();
-    let event = door.event(event, CAPACITY).await;
-    let orders = (0..BUYERS).map(|index| order(Strategy::Raft, "burst", index, &[(&event, 1)]));
-    let orders =
-        orders.map(|order| buyers::Order { idempotency_key: format!("{event}-{}", order.index), ..order });
-
-    let mut crowd = Crowd::release(&door.shop, orders.collect(), Manner::UntilKnown);
-    crowd.has_sold(SALES).await;
-    programs.kill(victim).await;
-    let killed = Instant::now();
-    tokio::time::sleep_until((killed + AWAY).into()).await;
-    programs.restart(victim).await;
-    let records = crowd.records().await;
-    eprintln!("{victim:?} killed after {:?}: {:?}", killed - started, outcomes(&records));
-
-    assert_allowed(&records);
-    let audit = door.at_rest(&event, WITHIN).await;
-    eprintln!("in order after {:?}", started.elapsed());
-    assert_kept(&audit);
-    assert_eq!(audit.sold, i64::from(CAPACITY), "every buyer repeated the request until it was answered");
-    let kept = door.shop.check_kept(&records).await;
-    assert!(kept.lost.is_empty() && kept.unreadable == 0, "{kept:?}");
-    let charges = door.charges_by_key(&event).await;
-    assert_eq!(charges.values().sum::<i64>(), i64::from(CAPACITY), "{charges:?}");
-    assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
 }
 
 #[cfg(target_os = "linux")]

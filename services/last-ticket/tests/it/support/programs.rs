@@ -50,11 +50,12 @@ pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkou
 pub(crate) struct Programs {
     pub(crate) door: Door,
     wiring: Wiring,
+    /// Before `db`, so that the programs end before their databases are deleted.
+    running: BTreeMap<Name, Program>,
     /// Without one, the databases are files in `dir`.
     db: Option<TestDb>,
     /// More environment variables for each program.
     variables: &'static [(&'static str, &'static str)],
-    running: BTreeMap<Name, Program>,
     dir: tempfile::TempDir,
 }
 
@@ -100,6 +101,11 @@ impl Programs {
         program.kill().await;
     }
 
+    /// Sends SIGTERM, and waits for the end.
+    pub(crate) async fn terminate(&mut self, name: Name) {
+        self.running.remove(&name).expect("it runs").terminate(READY_WITHIN).await;
+    }
+
     /// Starts a host again without the data of its member, and waits for its end.
     pub(crate) async fn run_without_lock_data(&self, member: usize) -> ExitStatus {
         std::fs::remove_dir_all(self.dir.path().join(format!("lock-node-{member}"))).unwrap();
@@ -111,9 +117,10 @@ impl Programs {
         &self.running[&name]
     }
 
-    /// Returns the lock node that leads.
-    pub(crate) async fn lock_leader(&self) -> Name {
-        ("lock-node", self.door.lock_leader().await as usize)
+    /// Waits until a running program says that it can do its work.
+    pub(crate) async fn wait_ready(&mut self, name: Name) {
+        let url = self.running.get_mut(&name).expect("it runs").ready(READY_WITHIN).await;
+        wait_ready(READY_WITHIN, &url).await;
     }
 
     fn command(&self, name: Name) -> Command {
@@ -123,7 +130,7 @@ impl Programs {
         if service == "lock-node" {
             return lock_node(ports, dir, instance);
         }
-        let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+        let mut command = Command::new(testkit::binary("last-ticket"));
         command.args([service, "--instance", &format!("{service}-{instance}")]);
         let inventories = match self.wiring {
             Wiring::Any | Wiring::Embedded => urls(&ports.inventory),
@@ -168,7 +175,8 @@ impl Programs {
         command
     }
 
-    fn database(&self, service: &str) -> String {
+    /// Returns the URL of the database of a service.
+    pub(crate) fn database(&self, service: &str) -> String {
         let file = || format!("sqlite://{}", self.dir.path().join(format!("{service}.db")).display());
         self.db.as_ref().map_or_else(file, |db| db.url_for(service))
     }

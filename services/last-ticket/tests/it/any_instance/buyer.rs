@@ -1,0 +1,156 @@
+//! Buyers who make one purchase after the other, and keep a receipt of each.
+//!
+//! A cart has one to three events, and one to three seats of each. Some purchases are sent twice at once, and some are cancelled.
+//! A buyer repeats a request if the answer says so. A request without an answer fails the test: the front door is always running.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use buyers::{Answer, Order};
+use futures::future::join_all;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use reqwest::Method;
+use serde_json::json;
+use testkit::eventually;
+use ticketing_types::{EventId, PurchaseId, Strategy};
+
+use super::ANSWER_WITHIN;
+use crate::support::{Door, order};
+
+const BUYERS: usize = 5;
+pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
+/// The only event that can sell out. Its buyers always cancel, so they compete for its last seats during each outage.
+const CLUB: &str = "club";
+const CLUB_SEATS: u64 = 4;
+/// The limit of a wait for many requests.
+const SERVED_WITHIN: Duration = Duration::from_secs(300);
+
+/// What a buyer knows about one purchase.
+#[derive(Debug)]
+pub(super) struct Receipt {
+    pub(super) order: Order,
+    /// The final answer: tickets, or a refusal.
+    pub(super) answer: Answer,
+    pub(super) is_cancelled: bool,
+}
+
+pub(super) struct Buyers<'a> {
+    door: &'a Door,
+    /// For each buyer, the number of purchases that were answered with tickets.
+    served: [Cell<u32>; BUYERS],
+    is_stopped: Cell<bool>,
+}
+
+impl<'a> Buyers<'a> {
+    pub(super) async fn with_new_events(door: &'a Door) -> Self {
+        for event in EVENTS {
+            let capacity = if event == CLUB { CLUB_SEATS } else { 1_000_000 };
+            door.event_with(event, json!({ "capacity": capacity, "resell_cancelled": event == CLUB })).await;
+        }
+        Self { door, served: Default::default(), is_stopped: Cell::new(false) }
+    }
+
+    pub(super) async fn buy_until_stopped(&self, seed: u64) -> Vec<Receipt> {
+        let buy = async |buyer: usize| {
+            let mut rng = StdRng::seed_from_u64(seed ^ buyer as u64);
+            let mut receipts = Vec::new();
+            while !self.is_stopped.get() {
+                let receipt = self.purchase((receipts.len() * BUYERS + buyer) as u32, &mut rng).await;
+                self.served[buyer].update(|count| count + u32::from(receipt.answer.is_completed()));
+                receipts.push(receipt);
+                // Leaves processor time for other tests.
+                tokio::time::sleep(Duration::from_millis(rng.random_range(0..100))).await;
+            }
+            receipts
+        };
+        join_all((0..BUYERS).map(buy)).await.into_iter().flatten().collect()
+    }
+
+    /// Lets each buyer finish the purchase that is in progress.
+    pub(super) fn stop(&self) {
+        self.is_stopped.set(true);
+    }
+
+    /// Waits until the sale is running.
+    pub(super) async fn some_get_tickets(&self) {
+        let served = || self.served.iter().map(Cell::get).sum::<u32>();
+        let before = served();
+        eventually(SERVED_WITHIN, "three more sales", async || (served() >= before + 3).then_some(())).await;
+    }
+
+    /// Waits until each buyer has got tickets twice more. The first purchase may be in progress now, but the second is a new one.
+    pub(super) async fn each_gets_tickets(&self, when: &str) {
+        let before = self.served.clone();
+        eventually(SERVED_WITHIN, &format!("tickets for each buyer {when}"), async || {
+            self.served.iter().zip(&before).all(|(now, before)| now.get() >= before.get() + 2).then_some(())
+        })
+        .await;
+    }
+
+    /// Checks that the club has neither lost nor gained a seat.
+    pub(super) async fn sell_out_the_club(&self) {
+        let club = EventId::parse(CLUB).unwrap();
+        let all = self.click(&order(Strategy::Raft, "late", 0, &[(&club, CLUB_SEATS)])).await;
+        let one_more = self.click(&order(Strategy::Raft, "late", 1, &[(&club, 1)])).await;
+        assert!(all.is_completed() && one_more.is_sold_out(), "{all:?}\n{one_more:?}");
+    }
+
+    async fn purchase(&self, number: u32, rng: &mut StdRng) -> Receipt {
+        let has_club = rng.random_bool(0.25);
+        let order = random_order(number, has_club, rng);
+        let (clicks, cancels) = (if rng.random_bool(0.3) { 2 } else { 1 }, has_club || rng.random_bool(0.1));
+
+        // "Sold out" need not be the answer to both clicks, because a seat may become free between them.
+        let answers = join_all((0..clicks).map(|_| self.click(&order))).await;
+        let answer = answers.iter().find(|answer| answer.is_completed()).unwrap_or(&answers[0]).clone();
+        for other in &answers {
+            if other.is_sold_out() {
+                assert!(has_club, "{order:?} had free seats: {other:?}");
+            } else {
+                assert_eq!(other.tickets, answer.tickets, "two clicks are one purchase: {answers:?}");
+            }
+        }
+
+        let is_cancelled = cancels && answer.is_completed();
+        if is_cancelled {
+            self.cancel(answer.purchase_id.as_ref().unwrap()).await;
+        }
+        Receipt { order, answer, is_cancelled }
+    }
+
+    /// Sends an order until its answer is final.
+    async fn click(&self, order: &Order) -> Answer {
+        eventually(SERVED_WITHIN, &format!("the end of {}", order.idempotency_key), async || {
+            let answer = self.door.shop.buy(order, ANSWER_WITHIN).await;
+            assert!(answer.is_allowed(), "{} got {answer:?}", order.idempotency_key);
+            answer.is_final().then_some(answer)
+        })
+        .await
+    }
+
+    /// Sends a cancellation until the shop has accepted it.
+    async fn cancel(&self, id: &PurchaseId) {
+        eventually(SERVED_WITHIN, &format!("the cancellation of {id}"), async || {
+            let request = self.door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"));
+            let answer = Answer::read(request.timeout(ANSWER_WITHIN).send().await).await;
+            match answer.status {
+                Some(200 | 202) => Some(()),
+                Some(503) if answer.is_allowed() => None,
+                _ => panic!("the cancellation of {id} got {answer:?}"),
+            }
+        })
+        .await;
+    }
+}
+
+fn random_order(number: u32, has_club: bool, rng: &mut StdRng) -> Order {
+    let [gala, opera, club] = EVENTS.map(|event| EventId::parse(event).unwrap());
+    let mut events = vec![gala, opera];
+    events.shuffle(rng);
+    events.truncate(rng.random_range(1..=2));
+    events.extend(has_club.then_some(club));
+    let items: Vec<_> = events.iter().map(|event| (event, rng.random_range(1..=3))).collect();
+    order(Strategy::Raft, "order", number, &items)
+}

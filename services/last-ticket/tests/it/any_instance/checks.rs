@@ -1,0 +1,61 @@
+//! Compares the shop with the buyers' receipts. The audit cannot do that: it would miss a purchase that all services have lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reqwest::Method;
+use testkit::eventually;
+use ticketing_types::EventId;
+use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
+use ticketing_types::inventory::{InventoryRecords, Ticket};
+
+use super::buyer::{EVENTS, Receipt};
+use crate::support::Door;
+use crate::support::door::{WITHIN, assert_kept, try_send};
+
+/// Each purchase that was answered with 201 still shows its tickets. They are valid unless the buyer has cancelled.
+pub(super) async fn purchases_match(door: &Door, receipts: &[Receipt]) {
+    for Receipt { answer, is_cancelled, .. } in receipts.iter().filter(|it| it.answer.is_completed()) {
+        let id = answer.purchase_id.as_ref().unwrap();
+        let status = if *is_cancelled { PurchaseStatus::Cancelled } else { PurchaseStatus::Completed };
+        let purchase = eventually(WITHIN, &format!("purchase {id} to be {status:?}"), async || {
+            let body = door.get(&format!("/v1/purchases/{id}")).await.body;
+            serde_json::from_value::<PurchaseView>(body).ok().filter(|purchase| purchase.status == status)
+        })
+        .await;
+        let expected = answer.tickets.iter().map(|it| Ticket { invalid: *is_cancelled, ..it.clone() });
+        assert_eq!(BTreeSet::from_iter(purchase.tickets), expected.collect(), "purchase {id}");
+    }
+}
+
+/// Inventory has exactly the tickets that the buyers have kept. The card gateway has one charge for each sale, and no other.
+pub(super) async fn tickets_and_charges_match(door: &Door, receipts: &[Receipt]) {
+    for event in EVENTS.map(|event| EventId::parse(event).unwrap()) {
+        assert_kept(&door.at_rest(&event, WITHIN).await);
+
+        let (mut tickets, mut charges) = (BTreeSet::new(), BTreeMap::new());
+        for Receipt { order, answer, is_cancelled } in receipts {
+            for ticket in answer.tickets.iter().filter(|ticket| ticket.event_id == event) {
+                charges.insert((order.buyer.to_string(), order.idempotency_key.clone()), 1);
+                if !is_cancelled {
+                    assert!(tickets.insert(ticket.id.to_string()), "two buyers have {ticket:?}");
+                }
+            }
+        }
+        assert_eq!(valid_tickets(door, &event).await, tickets, "the tickets of {event}");
+
+        let mut charged = door.charges_by_key(&event).await;
+        charged.retain(|_, captures| *captures > 0);
+        assert_eq!(charged, charges, "the charges of {event}");
+    }
+}
+
+async fn valid_tickets(door: &Door, event: &EventId) -> BTreeSet<String> {
+    let path = format!("/v1/audit-records/{event}");
+    let records: InventoryRecords = eventually(WITHIN, "inventory's records", async || {
+        let reply = try_send(door.request_on(door.ports().inventory[0], Method::GET, &path)).await?;
+        serde_json::from_value(reply.body).ok()
+    })
+    .await;
+    let holds = records.holds.into_iter().filter_map(|hold| hold.details);
+    holds.filter(|hold| !hold.is_cancelled).flat_map(|hold| hold.ticket_ids).collect()
+}
