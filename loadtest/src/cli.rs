@@ -13,6 +13,7 @@ use service_kit::PresenterArgs;
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
+pub(crate) use self::race::CURL;
 pub use self::race::RaceArgs;
 use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};

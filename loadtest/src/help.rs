@@ -43,6 +43,8 @@ pub(crate) const HELP: Help = Help {
                 ("--data BODY", "The body; {buyer} becomes the number of the buyer"),
                 ("--header HEADER", "Add a header, as in curl"),
                 ("--buyers N", "Buyers [default: 20 more than the seats]"),
+                ("--count URL", "Read the true number of tickets from this URL"),
+                ("--count-command CMD", "Or from a command, such as psql"),
                 ("--init FILE", "Write a script, for a shop with a login or a cart"),
             ],
             examples: &[r#"loadtest race http://127.0.0.1:3000/buy --seats 10 -d '{"user": {buyer}}'"#],
@@ -91,10 +93,8 @@ pub(crate) const HELP: Help = Help {
         },
     ],
     headings: &[
-        (
-            "The purchase",
-            "--request --header --data --data-raw --cookie --insecure --sold-text --refused-text",
-        ),
+        ("The purchase", "--request --header --data --data-raw --data-binary --cookie --insecure"),
+        ("The verdict", "--count --count-command --count-wait --sold-text --refused-text"),
         (
             "The load",
             "--seats --buyers --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --seconds --seed --retry-ms --no-storm",

@@ -4,22 +4,22 @@
 //! runs it with `loadtest run` in another process. That process has its own environment, because variables such as `BODY` or
 //! `K6_VUS`, and the configuration file of k6, would change the test.
 
+mod count;
+mod files;
 mod variables;
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail, ensure};
+use futures::future::OptionFuture;
 use goose_k6::Exit;
 use kit_output::{errln, out, outln};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStderr, Command};
 
 use crate::cli::RaceArgs;
-
-const SCRIPT: &str = include_str!("../scripts/own-shop.js");
 
 /// Names the file to which the script writes `pass`, `fail` or `unknown`.
 const VERDICT_FILE: &str = "VERDICT_FILE";
@@ -32,10 +32,15 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let (built_in, verdict) = (folder.path().join("own-shop.js"), folder.path().join("verdict"));
     match &args.script {
-        Some(path) => check_script(path)?,
-        None => fs::write(&built_in, SCRIPT).context("cannot write to the temporary folder")?,
+        Some(path) => files::check(path, args.count.is_some() || args.count_command.is_some())?,
+        None => files::write(&built_in)?,
     }
     let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
+    let counter =
+        OptionFuture::from(args.count_command.clone().map(count::Server::start)).await.transpose()?;
+    if let Some(counter) = &counter {
+        command.env("COUNT_URL", &counter.url).env("COUNT_IS_COMMAND", "1");
+    }
     let mut child = command.env(VERDICT_FILE, &verdict).spawn().context("cannot start `loadtest run`")?;
     let log = child.stderr.take().context("`loadtest run` has no log")?;
     let (failure, ended) = tokio::try_join!(pass_on(log), child.wait_with_output())?;
@@ -59,20 +64,10 @@ fn init(path: &Path) -> anyhow::Result<()> {
         path.extension().is_some_and(|end| end == "js"),
         "--init takes the name of a new file, such as my-shop.js"
     );
-    let name = path.display();
-    let written = fs::File::create_new(path).and_then(|mut file| file.write_all(SCRIPT.as_bytes()));
-    written.with_context(|| format!("cannot create {name}"))?;
-    outln!("Wrote {name}. Add the steps of your shop at its top. Then run it with your URL and your flags:");
+    files::write(path)?;
+    outln!("Wrote {}, and beside it the folder `race`, which it imports.", path.display());
+    outln!("Add the steps of your shop to the file. Then run it with your URL and flags:");
     outln!("  loadtest race http://127.0.0.1:3000/buy --seats 10 --script {path:?}");
-    Ok(())
-}
-
-/// Refuses another k6 script before it buys anything.
-fn check_script(path: &Path) -> anyhow::Result<()> {
-    let name = path.display();
-    ensure!(path.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
-    let text = fs::read_to_string(path).with_context(|| format!("cannot read {name}"))?;
-    ensure!(text.contains(VERDICT_FILE), "--script: {name} is not from --init; run it with `loadtest run`");
     Ok(())
 }
 

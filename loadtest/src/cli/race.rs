@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::builder::FalseyValueParser;
+use clap::builder::{ArgPredicate, FalseyValueParser};
+
+/// The first word of a browser's "Copy as cURL".
+pub(crate) const CURL: &str = "curl";
 
 pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your shop, and reset it before each run.
 
@@ -16,7 +19,11 @@ Examples:
     -H 'Authorization: Bearer abc' -d '{"user": {buyer}}'
   loadtest race localhost:3000/book localhost:3001/book --seats 10 \
     -d 'user={buyer}' -d 'seat=A{seat}'
+  loadtest race localhost:3000/buy --seats 10 \
+    --count-command 'psql shop -c "select count(*) from tickets"'
   loadtest race --init
+
+You can paste a browser's "Copy as cURL" behind `loadtest race --seats 10`.
 
 Exit status (docs/race.md explains the results):
   0  no race was found
@@ -28,8 +35,12 @@ Exit status (docs/race.md explains the results):
 #[derive(Debug, Clone, clap::Args)]
 pub struct RaceArgs {
     /// URL of a purchase; one for each instance of the shop
-    #[arg(value_name = "URL", required_unless_present = "init")]
+    #[arg(value_name = "URL", required_unless_present_any = ["init", "url"])]
     pub urls: Vec<String>,
+
+    /// The same as a URL without a flag, as in curl
+    #[arg(long, env = "LOADTEST_RACE_URL", hide = true)]
+    pub url: Vec<String>,
 
     /// The exact number of free seats that the shop has now
     #[arg(long, env = "LOADTEST_RACE_SEATS", required_unless_present = "init")]
@@ -47,6 +58,9 @@ pub struct RaceArgs {
 
     /// Method of the purchase
     #[arg(short = 'X', long = "request", env = "LOADTEST_RACE_METHOD", default_value = "POST")]
+    // As in curl, a pasted request without a body is a GET.
+    #[arg(default_value_ifs = ["data", "data_raw", "data_binary"].map(|body| (body, ArgPredicate::IsPresent, "POST")))]
+    #[arg(default_value_if("urls", CURL, "GET"))]
     pub method: String,
 
     /// Add a header; repeatable
@@ -76,9 +90,20 @@ pub struct RaceArgs {
         env = "LOADTEST_RACE_DATA_RAW",
         hide_env_values = true,
         value_name = "BODY",
-        conflicts_with = "data"
+        conflicts_with = "data",
+        allow_hyphen_values = true
     )]
     pub data_raw: Vec<String>,
+
+    /// The body; @FILE keeps its line breaks
+    #[arg(long, env = "LOADTEST_RACE_DATA_BINARY", hide_env_values = true, value_name = "BODY")]
+    #[arg(allow_hyphen_values = true)]
+    pub data_binary: Option<String>,
+
+    /// Flags of curl that have no effect, because this command always works that way
+    #[arg(long, env = "LOADTEST_RACE_COMPRESSED", hide = true, action = clap::ArgAction::Count)]
+    #[arg(aliases = ["globoff", "location"], short = 'L', short_alias = 'g')]
+    pub compressed: u8,
 
     /// Add a cookie; repeatable
     #[arg(
@@ -94,6 +119,20 @@ pub struct RaceArgs {
     #[arg(short = 'k', long, env = "LOADTEST_RACE_INSECURE", value_parser = FalseyValueParser::new())]
     pub insecure: bool,
 
+    /// Read the number of tickets from this URL, and let it decide; URL#sold takes one field of JSON
+    #[arg(long, env = "LOADTEST_RACE_COUNT", hide_env_values = true, value_name = "URL")]
+    pub count: Option<String>,
+
+    /// The same with a shell command that prints the number, such as a query with psql
+    #[arg(long, env = "LOADTEST_RACE_COUNT_COMMAND", hide_env_values = true, value_name = "COMMAND")]
+    #[arg(conflicts_with = "count")]
+    pub count_command: Option<String>,
+
+    /// The count is final when it has not changed for this long [default: 2]
+    #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
+    #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
+    pub count_wait: Option<u32>,
+
     /// A text that only a sale has, in its answer or in the URL that it redirects to
     #[arg(long, env = "LOADTEST_RACE_SOLD_TEXT", value_name = "TEXT")]
     pub sold_text: Option<String>,
@@ -102,7 +141,7 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT")]
     pub refused_text: Option<String>,
 
-    /// Write the script to a new file, so that you can add steps, and buy nothing [default: own-shop.js]
+    /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing [default: own-shop.js]
     #[arg(long, env = "LOADTEST_RACE_INIT", value_name = "FILE", conflicts_with = "script")]
     #[arg(num_args = 0..=1, default_missing_value = "own-shop.js")]
     pub init: Option<PathBuf>,

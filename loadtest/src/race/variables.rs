@@ -8,14 +8,19 @@ use std::io::Read as _;
 use anyhow::{Context as _, ensure};
 use kit_text::input::{http_url, with_scheme};
 
-use crate::cli::RaceArgs;
+use crate::cli::{CURL, RaceArgs};
 
 /// The body is passed in a variable, for which Linux allows 128 KiB.
 const BODY_KIB_MAX: usize = 100;
 
 /// Returns the name and the value of each variable.
 pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
-    let urls: Vec<_> = args.urls.iter().map(|text| url(text)).collect::<anyhow::Result<_>>()?;
+    let urls = urls(args)?;
+    // The error of `url` would show the query, which may have a token.
+    let count = args
+        .count
+        .as_deref()
+        .map(|text| url(text).ok().context("--count needs a URL, such as http://127.0.0.1:3000/sold"));
     let body = body(args)?;
     let headers = headers(args, body.as_deref())?;
     let number = |flag: Option<u32>| flag.map(|number| number.to_string());
@@ -29,6 +34,8 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
         ("TWICE", number(args.twice)),
         ("SOLD_TEXT", args.sold_text.clone()),
         ("REFUSED_TEXT", args.refused_text.clone()),
+        ("COUNT_URL", count.transpose()?),
+        ("COUNT_WAIT", number(args.count_wait)),
     ];
     let mut variables: Vec<_> =
         of_flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
@@ -43,6 +50,32 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     Ok(variables)
 }
 
+/// Returns the URL of each instance. Each gets the user's cookies, so a stray word must not pass as a host.
+fn urls(args: &RaceArgs) -> anyhow::Result<Vec<String>> {
+    let words: Vec<_> = args.urls.iter().filter(|word| *word != CURL).chain(&args.url).collect();
+    let first = words.first().context("the URL of the purchase is missing")?;
+    let has_scheme_or_port = |word: &str| {
+        let host = word.split('/').next().unwrap_or_default();
+        word.contains("://") || host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+    };
+    let path = |word: &str| with_scheme("http", word).splitn(4, '/').nth(3).map(str::to_owned);
+    ensure!(
+        words.len() == 1
+            || words.iter().all(|word| has_scheme_or_port(word))
+            || words.iter().all(|word| path(word).is_some() && path(word) == path(first)),
+        "a word is neither a flag nor a URL: check the quotes, and begin each URL with http:// or https://"
+    );
+    // Browsers put a backslash before each bracket, which curl would read as a range.
+    words
+        .iter()
+        .map(|word| url(&if is_pasted(args) { word.replace('\\', "") } else { (*word).clone() }))
+        .collect()
+}
+
+fn is_pasted(args: &RaceArgs) -> bool {
+    args.urls.iter().any(|word| word == CURL)
+}
+
 /// Checks a URL, and keeps its text: the parser would encode `{buyer}`.
 fn url(text: &str) -> anyhow::Result<String> {
     ensure!(!text.starts_with('/'), "the URL needs a host, as in http://127.0.0.1:3000/buy");
@@ -55,32 +88,47 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
     let mut parts = args.data_raw.clone();
     for part in &args.data {
         parts.push(match part.strip_prefix('@') {
-            Some(path) => read(path).with_context(|| format!("-d: cannot read {path}"))?,
+            // As in curl, only --data-binary keeps the line breaks of a file.
+            Some(path) => {
+                read(path).with_context(|| format!("-d: cannot read {path}"))?.replace(['\r', '\n'], "")
+            }
             None => part.clone(),
         });
+    }
+    if let Some(part) = &args.data_binary {
+        let file =
+            part.strip_prefix('@').map(read).transpose().context("--data-binary: cannot read the file")?;
+        parts.push(file.unwrap_or_else(|| part.clone()));
     }
     let body = parts.join("&");
     ensure!(body.len() <= BODY_KIB_MAX * 1024, "-d: a body has at most {BODY_KIB_MAX} KiB");
     ensure!(parts.len() < 2 || !is_json(&body), "-d: a JSON body must be in one flag");
-    Ok((!parts.is_empty() || args.method.eq_ignore_ascii_case("GET")).then_some(body))
+    Ok((!parts.is_empty() || is_pasted(args) || args.method.eq_ignore_ascii_case("GET")).then_some(body))
 }
 
-/// As in curl, `-` is the standard input, and line breaks are left out.
+/// As in curl, `-` is the standard input.
 fn read(path: &str) -> anyhow::Result<String> {
     let file = File::open(if path == "-" { "/dev/stdin" } else { path })?;
     let text = std::io::read_to_string(file.take(BODY_KIB_MAX as u64 * 1024 + 1))?;
     ensure!(text.len() <= BODY_KIB_MAX * 1024, "a body has at most {BODY_KIB_MAX} KiB");
-    Ok(text.trim_start_matches('\u{feff}').replace(['\r', '\n'], ""))
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 fn headers(args: &RaceArgs, body: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut headers = args.header.clone();
+    // A browser's headers about its own connection and body are wrong for ours. `Name;` is how curl writes an empty header.
+    headers.retain(|line| match line.split_once(':') {
+        Some((name, _)) => {
+            !["connection", "content-length", "te"].contains(&name.trim().to_lowercase().as_str())
+        }
+        None => !line.ends_with(';'),
+    });
     for cookie in &args.cookie {
         ensure!(cookie.contains('='), "-b needs NAME=VALUE: a file of cookies is not supported");
         headers.push(format!("Cookie: {cookie}"));
     }
     let has_type = headers.iter().any(|line| line.trim().to_lowercase().starts_with("content-type"));
-    if !has_type && body.is_some_and(|body| !is_json(body)) {
+    if !has_type && body.is_some_and(|body| !(is_json(body) || body.is_empty() && is_pasted(args))) {
         headers.push("Content-Type: application/x-www-form-urlencoded".to_owned());
     }
     Ok(headers)

@@ -12,17 +12,20 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js")
 async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass() {
     let correct = Traits { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
     let cases = [
-        (correct, 0, "A repeated purchase counts once."),
-        (Traits { keys: Keys::Race, ..correct }, 99, "add -e TWICE=0"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, 99, "Seat 3 was sold 4 times."),
+        (correct, "", 0, "A repeated purchase counts once."),
+        (Traits { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
+        (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, "", 99, "Seat 1 was sold 4 times."),
     ];
-    for_each_at_once(cases, async |(traits, status, words)| {
+    for_each_at_once(cases, async |(traits, sold_text, status, words)| {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
         let mut k6 = Command::new("k6");
         k6.args(["run", "--address=", "--no-usage-report"]).env("NO_PROXY", "*").kill_on_drop(true);
         for mut program in [command("run", "/".as_ref())].into_iter().chain(super::has_k6().then_some(k6)) {
             let shop = Shop::start(traits).await;
-            let flags = format!("-e URL={} -e SEATS=5 -e BUYERS=8 -e SOLD_TEXT=ticket", shop.url);
-            let (exit, text) = run(program.arg(SCRIPT).args(flags.split(' '))).await;
+            let flags = format!("-e URL={} -e SEATS=5 -e BUYERS=8 -e SOLD_TEXT={sold_text}", shop.url);
+            let (exit, text) =
+                run(program.arg(folder.path().join("own-shop.js")).args(flags.split(' '))).await;
             assert!(exit == Some(status) && text.contains(words), "{text}");
         }
     })

@@ -10,7 +10,11 @@ use crate::{for_each_at_once, loadtest};
 type Answers = (u16, &'static str, Option<&'static str>, &'static str);
 
 /// Tests a shop that should sell three tickets.
-async fn race((status, sale, last_sale, refusal): Answers, tickets: usize) -> (Option<i32>, String) {
+async fn race(
+    (status, sale, last_sale, refusal): Answers,
+    tickets: usize,
+    flags: &str,
+) -> (Option<i32>, String) {
     let keys = Arc::new(Mutex::new(Vec::new()));
     let buy = async move |headers: HeaderMap, _body: String| {
         let (mut keys, key) = (keys.lock().unwrap(), &headers["idempotency-key"]);
@@ -22,24 +26,27 @@ async fn race((status, sale, last_sale, refusal): Answers, tickets: usize) -> (O
         (StatusCode::from_u16(status).unwrap(), body.replace('#', &(100 + number).to_string()))
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let words = format!("race {}/buy --seats 3 --buyers 6", listener.local_addr().unwrap());
+    let words = format!("race {}/buy --seats 3 --buyers 6 {flags}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(buy)).into_future());
-    loadtest(&words, "/".as_ref()).await
+    loadtest(words.trim(), "/".as_ref()).await
 }
 
 #[tokio::test]
 async fn a_sale_is_told_from_a_similar_refusal() {
-    let shops: [Answers; 6] = [
+    let shops: [Answers; 8] = [
         (201, r#"{"id": #, "status": "confirmed"}"#, None, r#"{"id": #, "status": "rejected"}"#),
         (200, r#"{"data": {"ticket": {"id": #}}}"#, None, r#"{"data": {"ticket": null}}"#),
         (200, r#"{"code": 0, "data": #}"#, None, r#"{"code": 500, "data": null}"#),
-        (200, "Ticket # booked.", Some("Ticket # booked. No seats left."), "No seats left."),
+        (200, r#"{"code": 0, "order": #}"#, None, r#"{"code": 7, "order": #}"#),
+        (200, r#"{"ok": true, "trace": "t#"}"#, None, r#"{"ok": false, "trace": "t#"}"#),
+        (200, "订单#成功", None, "订单#失败"),
         (200, "Thanks! Order <b>#</b>", None, "Sorry"),
         (200, "It is yours", None, "It is already booked"),
     ];
     for_each_at_once(shops, async |answers| {
         for (tickets, status) in [(3, 0), (4, 1)] {
-            let (exit, text) = race(answers, tickets).await;
+            let flags = if answers.1.contains('#') { "" } else { "--twice 0" };
+            let (exit, text) = race(answers, tickets, flags).await;
             let count = format!("{tickets} tickets for 3 seats");
             assert!(exit == Some(status) && text.contains(&count), "{answers:?}\n{text}");
         }
@@ -48,10 +55,31 @@ async fn a_sale_is_told_from_a_similar_refusal() {
 }
 
 #[tokio::test]
-async fn a_shop_that_never_seems_to_refuse_is_oversold_only_if_its_words_stay_the_same() {
-    let answers = (201, r#"{"id": #, "lage": "gebucht"}"#, None, r#"{"id": #, "lage": "abgelehnt"}"#);
-    let (exit, text) = race(answers, 3).await;
-    assert!(exit == Some(2) && text.contains("abgelehnt") && text.contains("--refused-text"), "{text}");
-    let (exit, text) = race(answers, usize::MAX).await;
-    assert!(exit == Some(1) && text.contains("It never sold out"), "{text}");
+async fn a_third_shape_is_unknown_until_its_flag_is_pasted() {
+    let answers = (200, "Ticket # booked.", Some("Ticket # booked. Nothing left."), "No seats left.");
+    let (exit, text) = race(answers, 3, "").await;
+    assert!(exit == Some(0) && text.contains("at most 3 tickets"), "{text}");
+    let (exit, text) = race(answers, 4, "").await;
+    assert!(
+        exit == Some(2) && text.contains("2  unknown") && text.contains("--sold-text 'Nothing'"),
+        "{text}"
+    );
+    let (exit, text) = race(answers, 4, "--sold-text Nothing").await;
+    assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
+}
+
+#[tokio::test]
+async fn a_shop_that_never_refuses_or_decides_later_is_unknown_unless_a_sale_is_named() {
+    let cases = [
+        (200, 0, "", 2, "never seemed to sell out"),
+        (201, usize::MAX, "", 2, "never seemed to sell out"),
+        (201, usize::MAX, "--sold-text gebucht", 1, "Oversold"),
+        (500, 0, "--twice 0", 2, "no clear answer"),
+        (202, 5, "", 2, "decide later"),
+    ];
+    for_each_at_once(cases, async |(code, tickets, flags, status, words)| {
+        let (exit, text) = race((code, "# gebucht", None, "<h1>Anmelden</h1>"), tickets, flags).await;
+        assert!(exit == Some(status) && text.contains(words), "{text}");
+    })
+    .await;
 }

@@ -19,22 +19,68 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
         let words = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
         let mut command = command(&words, folder.path());
         // The refusal of the shop contains this token.
-        command.args(["-H", "Authorization: Bearer SOLD_OUT"]);
+        let token = ONE_SEAT.words_of_refusal();
+        command.args(["-H", &format!("Authorization: Bearer {token}")]);
         let (status, text) = run(command.envs([("K6_ITERATIONS", "1"), ("SOLD_TEXT", "other")])).await;
-        assert!(status == Some(0) && text.contains("***") && !text.contains("SOLD_OUT"), "{text}");
+        assert!(status == Some(0) && text.contains("***") && !text.contains(&token), "{text}");
         let requests = shop.requests.lock().unwrap();
         let first = requests.iter().find(|request| request.buyer == 1).unwrap();
         assert_eq!([first.method.as_str(), &first.body], ["PUT", body]);
         let sent = ["authorization", "cookie", "content-type"].map(|name| &first.headers[name]);
-        assert_eq!(sent, ["Bearer SOLD_OUT", "a=1; b=1", content_type]);
+        assert_eq!(sent, [&format!("Bearer {token}"), "a=1; b=1", content_type]);
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_request_that_is_copied_from_a_browser_is_sent_as_curl_sends_it() {
+    let cases = [
+        ("URL -b a=1 --data-raw --x\r\ny --compressed --insecure", "POST", "--x\r\ny"),
+        ("URL --globoff --compressed -X POST -H Cookie:a=1 -H Empty; -H TE:trailers", "POST", ""),
+        ("URL -X PUT -H Cookie:a=1 -H Content-Length:99 --data-binary {}", "PUT", "{}"),
+        ("--url URL -b a=1", "GET", ""),
+    ];
+    for_each_at_once(cases, async |(flags, method, body)| {
+        let shop = Shop::start(ONE_SEAT).await;
+        let flags = flags.replace("URL", &shop.url);
+        let words =
+            format!("race --seats 1 --buyers 4 curl {flags} -H Connection:keep-alive -H Idempotency-Key:k");
+        assert_eq!(loadtest(&words, "/".as_ref()).await.0, Some(0));
+        for request in shop.requests.lock().unwrap().iter() {
+            assert_eq!([request.method.as_str(), &request.body], [method, body]);
+            assert_eq!(["cookie", "connection"].map(|name| &request.headers[name]), ["a=1", "close"]);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stray_word_is_no_host() {
+    let shop = Shop::start(ONE_SEAT).await;
+    for word in ["localhost", "localhost/json"] {
+        // With too few buyers, nothing is sent even if the word passes.
+        let (status, text) =
+            loadtest(&format!("race {} {word} --seats 2 --buyers 2", shop.url), "/".as_ref()).await;
+        assert!(status == Some(3) && text.contains("neither a flag nor a URL"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn scripts_share_their_modules_and_a_changed_module_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    for words in ["race --init a.js", "race --init b.js"] {
+        assert_eq!(loadtest(words, folder.path()).await.0, Some(0));
+    }
+    std::fs::write(folder.path().join("race/run.js"), "mine").unwrap();
+    assert_eq!(loadtest("race --init c.js", folder.path()).await.0, Some(3));
+    assert_eq!(std::fs::read(folder.path().join("race/run.js")).unwrap(), b"mine");
 }
 
 #[tokio::test]
 async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
+    std::fs::write(folder.path().join("old.js"), "__ENV.VERDICT_FILE").unwrap();
     let cases = [
         "--buyers 2",
         "--twice 2",
@@ -47,6 +93,8 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "--script other.js",
         "--script missing.js",
         "--init /",
+        "--count /sold?secret",
+        "--script old.js --count-command true",
     ];
     for_each_at_once(cases, async |flags| {
         let (status, text) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
@@ -68,7 +116,7 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
 #[tokio::test]
 async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
     let login = "prepare(buyer) { buyer.post(`/login/${buyer.number}`); },";
-    let count = "countTickets: () => http.get(`${newBuyer(1, 1).origin}/count`).body,";
+    let count = "countTickets: () => http.get(__ENV.URL.replace(/buy.*/, 'count')).body,";
     let cart = "prepare(buyer, purchase) {
         const cart = buyer.post(purchase.url, 'one', { headers: purchase.headers, tags: { together: 'cart' } });
         if (cart.status !== 201) return cart;
@@ -91,7 +139,11 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         let script = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, script.replace("const shop = {", &format!("const shop = {{ {steps}"))).unwrap();
         assert_eq!(loadtest("race --init", folder.path()).await.0, Some(3));
-        let flags = format!("--seats {} --buyers {} --script own-shop.js", traits.seats, traits.buyers());
+        let flags = format!(
+            "--seats {} --buyers {} --script own-shop.js --count-wait 0",
+            traits.seats,
+            traits.buyers()
+        );
         let (exit, text) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
         assert!(exit == Some(status) && text.contains(words), "{steps}\n{text}");
         for request in shop.requests.lock().unwrap().iter().filter(|_| steps == login) {

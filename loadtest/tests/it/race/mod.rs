@@ -1,6 +1,7 @@
 //! `loadtest race`: its verdicts for generated shops, and its flags.
 
 mod answers;
+mod count;
 mod flags;
 pub(crate) mod shop;
 mod verdicts;

@@ -7,6 +7,8 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{any, get};
+use rand::rngs::SmallRng;
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::sync::Barrier;
 
@@ -19,6 +21,8 @@ pub(crate) enum Stock {
     SmallRace,
     /// The number of purchases with a ticket can be right, if one of them has two.
     OneTooMany,
+    /// The two copies of a double click take one seat, even if each gets a ticket.
+    LosesUpdates,
     OneTooFew,
     Empty,
 }
@@ -45,6 +49,10 @@ pub(crate) enum Ids {
     Page,
     OnlyTheBuyer,
     Nothing,
+    SeatsLeft,
+    GraphQl,
+    /// A sentence, and a booking code without a digit.
+    Letters,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -53,6 +61,8 @@ pub(crate) enum Refusal {
     Page,
     Redirect,
     OkInOtherWords,
+    GraphQl,
+    Sentence,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -68,6 +78,8 @@ pub(crate) enum Trouble {
     Crashes,
     /// It answers 500 for exactly the tickets that are too many.
     HidesOversell,
+    /// It answers each order of the rush like a sale, and drops those without a seat later.
+    Queues,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -81,6 +93,9 @@ pub(crate) struct Traits {
     pub(crate) noise: Option<&'static str>,
     pub(crate) refusal: Refusal,
     pub(crate) trouble: Trouble,
+    pub(crate) sale_status: u16,
+    /// The seed of the random words in its answers.
+    pub(crate) language: u64,
 }
 
 pub(crate) const CORRECT: Traits = Traits {
@@ -92,11 +107,25 @@ pub(crate) const CORRECT: Traits = Traits {
     noise: None,
     refusal: Refusal::Status(409),
     trouble: Trouble::None,
+    sale_status: 201,
+    language: 0,
 };
 
 impl Traits {
     pub(crate) fn buyers(self) -> usize {
         self.seats + 3
+    }
+
+    pub(crate) fn words_of_refusal(self) -> String {
+        [1, 2, 3].map(|at| word(self.language * 4 + at)).join(" ")
+    }
+
+    /// With fewer than four seats, there is no lone purchase, and the first buyer has the number after those of the rush.
+    fn clicks_twice(self, buyer: usize) -> bool {
+        match self.seats {
+            2 | 3 => buyer == self.buyers() + 2,
+            _ => buyer < self.twice(),
+        }
     }
 
     /// The default of `--twice`.
@@ -116,7 +145,9 @@ pub(crate) struct Request {
 }
 
 pub(crate) struct Shop {
+    pub(crate) origin: String,
     pub(crate) url: String,
+    pub(crate) headers_of_count: Mutex<HeaderMap>,
     pub(crate) requests: Mutex<Vec<Request>>,
     traits: Traits,
     tickets: Mutex<Vec<Request>>,
@@ -134,19 +165,25 @@ impl Shop {
     pub(crate) async fn start(traits: Traits) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let seat = if traits.has_named_seats { "{seat}" } else { "0" };
-        let url = format!("http://{}/buy/{{buyer}}/{seat}", listener.local_addr().unwrap());
+        let origin = format!("http://{}", listener.local_addr().unwrap());
+        let url = format!("{origin}/buy/{{buyer}}/{seat}");
         let (pair, rush) = (Barrier::new(2), Barrier::new(traits.buyers()));
-        let (requests, tickets) = Default::default();
-        let shop = Arc::new(Self { url, requests, traits, tickets, pair, rush });
+        let (requests, tickets, headers_of_count) = Default::default();
+        let shop = Arc::new(Self { origin, url, headers_of_count, requests, traits, tickets, pair, rush });
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{seat}", any(answer))
             .route("/login/{user}", any(login))
             .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.sold()).to_string()))
+            .route("/stock", get(stock))
             .route("/orders/{id}", get(async || page("Thank you")))
-            .route("/basket", get(async || page("Sorry, we are sold out")));
+            .route("/basket", get(async move || page(&traits.words_of_refusal())));
         tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
         shop
+    }
+
+    pub(crate) fn flags(&self) -> String {
+        format!("{} --seats {} --buyers {}", self.url, self.traits.seats, self.traits.buyers())
     }
 
     pub(crate) fn sold(&self) -> usize {
@@ -158,15 +195,26 @@ impl Shop {
         self.sold() > if self.traits.has_named_seats { seats.len() } else { self.traits.seats }
     }
 
-    pub(crate) fn has_second_ticket(&self) -> bool {
+    pub(crate) fn second_tickets(&self) -> usize {
         let keys: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.key.clone()).collect();
-        self.sold() > keys.len()
+        self.sold() - keys.len()
+    }
+
+    /// The seats that the shop believes to be taken.
+    fn taken(&self, seat: usize) -> usize {
+        let tickets = self.tickets.lock().unwrap();
+        let mut buyers: Vec<_> =
+            tickets.iter().filter(|ticket| ticket.seat == seat).map(|ticket| ticket.buyer).collect();
+        if self.traits.stock == Stock::LosesUpdates {
+            buyers.dedup_by(|one, other| one == other && self.traits.clicks_twice(*one));
+        }
+        buyers.len()
     }
 
     fn has_seat(&self, seat: usize) -> bool {
         let Traits { seats, stock, has_named_seats, .. } = self.traits;
         let capacity = if has_named_seats { 1 } else { seats };
-        let taken = self.tickets.lock().unwrap().iter().filter(|ticket| ticket.seat == seat).count();
+        let taken = self.taken(seat);
         match stock {
             Stock::Empty => false,
             Stock::OneTooMany => taken <= capacity,
@@ -184,7 +232,7 @@ impl Shop {
         let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
-        let is_in_pair = attempt <= 2 && request.buyer <= twice && (request.buyer < twice || twice == 1);
+        let is_in_pair = attempt <= 2 && self.traits.clicks_twice(request.buyer);
         if is_in_rush {
             self.rush.wait().await;
         } else if is_in_pair && trouble != Trouble::LimitsRate {
@@ -221,6 +269,11 @@ impl Shop {
             Ids::List => json!({ "tickets": [{ "code": format!("T-{id}"), "price": 49 }] }),
             Ids::UnusualName => json!({ "localizador": format!("ZX{}", 7919 * id), "event_id": 12 }),
             Ids::OnlyTheBuyer => json!({ "user_id": request.buyer, "key": request.key }),
+            Ids::SeatsLeft => json!({ "left": self.traits.seats.saturating_sub(self.taken(request.seat)) }),
+            Ids::GraphQl => json!({ "data": { "buy": { "id": id.to_string() } } }),
+            Ids::Letters => {
+                json!({ "message": word(self.traits.language * 4), "code": word(u64::MAX - id as u64) })
+            }
             Ids::Location => {
                 return (code(status), [("location", format!("/t/{}", 50 + id))]).into_response();
             }
@@ -232,11 +285,16 @@ impl Shop {
     }
 
     fn refusal(&self) -> Response {
+        let words = self.traits.words_of_refusal();
         match self.traits.refusal {
-            Refusal::Status(status) => self.json(status, json!({ "message": "SOLD_OUT" })),
+            Refusal::GraphQl => {
+                self.json(200, json!({ "data": { "buy": null }, "errors": [{ "message": words }] }))
+            }
+            Refusal::Sentence => words.into_response(),
+            Refusal::Status(status) => self.json(status, json!({ "message": words })),
             Refusal::Page => (StatusCode::FORBIDDEN, page("No \x1b[2Jentry")).into_response(),
             Refusal::Redirect => Redirect::to("/basket").into_response(),
-            Refusal::OkInOtherWords => self.json(200, json!({ "result": "full" })),
+            Refusal::OkInOtherWords => self.json(200, json!({ "result": words })),
         }
     }
 
@@ -259,7 +317,7 @@ async fn answer(
     let request = Request { buyer, seat, key, method, headers, body };
     shop.requests.lock().unwrap().push(request.clone());
     let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
-    let Traits { trouble, keys, .. } = shop.traits;
+    let Traits { trouble, keys, sale_status, .. } = shop.traits;
     if trouble == Trouble::LimitsRate && attempt == 1 {
         return code(429).into_response();
     }
@@ -276,9 +334,22 @@ async fn answer(
             shop.json(409, json!({ "error": "duplicate" }))
         }
         Outcome::Repeated(id) if keys == Keys::ReplaysWith200 => shop.sale(200, id, &request),
-        Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale(201, id, &request),
+        Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale(sale_status, id, &request),
+        Outcome::Refused if trouble == Trouble::Queues && shop.is_in_rush(buyer, attempt) => {
+            shop.sale(sale_status, 1000 + buyer, &request)
+        }
         Outcome::Refused => shop.refusal(),
     }
+}
+
+async fn stock(State(shop): State<Arc<Shop>>, headers: HeaderMap) -> String {
+    *shop.headers_of_count.lock().unwrap() = headers;
+    json!({ "seats": shop.traits.seats, "sold": shop.sold() }).to_string()
+}
+
+fn word(seed: u64) -> String {
+    let mut random = SmallRng::seed_from_u64(seed);
+    (0..7).map(|_| random.random_range('a'..='z')).collect()
 }
 
 fn page(title: &str) -> Html<String> {

@@ -5,12 +5,12 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::shop::{CORRECT, Ids, Keys, Refusal, Shop, Stock, Traits, Trouble};
-use crate::{for_each_at_once, loadtest};
+use crate::{command, for_each_at_once, run};
 
 fn generate(seed: u64) -> Traits {
     use Ids::*;
     let random = &mut SmallRng::seed_from_u64(seed);
-    let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace];
+    let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace, Stock::LosesUpdates];
     let keys = [
         Keys::Replays,
         Keys::ReplaysWith200,
@@ -19,15 +19,36 @@ fn generate(seed: u64) -> Traits {
         Keys::Race,
         Keys::Ignores,
     ];
-    let ids = [Plain, BesideProduct, Huge, List, UnusualName, Location, Text, Page, OnlyTheBuyer, Nothing];
+    let ids = [
+        Plain,
+        BesideProduct,
+        Huge,
+        List,
+        UnusualName,
+        Location,
+        Text,
+        Page,
+        OnlyTheBuyer,
+        Nothing,
+        SeatsLeft,
+        GraphQl,
+        Letters,
+    ];
     let mut refusals = [200, 400, 403, 409, 410, 422, 429, 500].map(Refusal::Status).to_vec();
-    refusals.extend([Refusal::Page, Refusal::Redirect, Refusal::OkInOtherWords]);
+    refusals.extend([
+        Refusal::Page,
+        Refusal::Redirect,
+        Refusal::OkInOtherWords,
+        Refusal::GraphQl,
+        Refusal::Sentence,
+    ]);
     let troubles = [
         Trouble::Optimistic,
         Trouble::LimitsRate,
         Trouble::LosesAnswers,
         Trouble::Crashes,
         Trouble::HidesOversell,
+        Trouble::Queues,
     ];
     Traits {
         seats: *[1, 2, 3, 5, 7].choose(random).unwrap(),
@@ -38,22 +59,39 @@ fn generate(seed: u64) -> Traits {
         noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(random).unwrap(),
         refusal: *refusals.choose(random).unwrap(),
         trouble: if random.random_bool(0.4) { *troubles.choose(random).unwrap() } else { Trouble::None },
+        sale_status: *[200, 201].choose(random).unwrap(),
+        language: seed,
     }
 }
 
 /// Returns the exit status and the output, after it has checked that both are true.
-async fn race(traits: Traits, flags: &str) -> (i32, String) {
+async fn race(traits: Traits, has_count: bool) -> (i32, String) {
     let shop = Shop::start(traits).await;
-    let words = format!("race {} --seats {} --buyers {} {flags}", shop.url, traits.seats, traits.buyers());
-    let (status, text) = loadtest(words.trim(), "/".as_ref()).await;
-    let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.has_second_ticket());
+    let mut command = command(&format!("race {}", shop.flags()), "/".as_ref());
+    if has_count {
+        command.args(["--count", &format!("{}/count", shop.origin), "--count-wait=0"]);
+    }
+    if matches!(traits.refusal, Refusal::Status(429 | 500)) {
+        // Without the text, these are retried for seconds, and a 500 may hide a ticket.
+        command.args(["--refused-text", &traits.words_of_refusal()]);
+    }
+    let (status, text) = run(&mut command).await;
+    assert_eq!(text.contains("counted answers") && text.contains("--count-command"), !has_count, "{text}");
+    assert_eq!(text.contains("\nOversold: "), text.ends_with("#you-may-need-no-lock\n"), "{text}");
+    assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
+    let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.second_tickets() > 0);
+    if traits.trouble == Trouble::Queues && !has_count {
+        // Its answers are those of a shop that oversells.
+        assert!(!is_oversold || !text.contains("No oversell"), "{traits:?}\n{text}");
+        return (status.unwrap(), text);
+    }
     let claims = [
         (text.contains("\nOversold: "), is_oversold),
         (text.contains("\nNo oversell: "), !is_oversold),
         (text.contains("purchase gets a second ticket"), has_second_ticket),
         (text.contains("purchase counts once"), !has_second_ticket),
         (
-            text.contains("shop sold") && !text.contains("at least"),
+            text.contains("shop sold") && !text.contains("sold at "),
             text.contains(&format!("shop sold {} ", shop.sold())),
         ),
         (status == Some(0), !is_oversold && !has_second_ticket),
@@ -61,7 +99,6 @@ async fn race(traits: Traits, flags: &str) -> (i32, String) {
     ];
     let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
     assert!(is_true && matches!(status, Some(0..=2)), "{traits:?} sold {}: {claims:?}\n{text}", shop.sold());
-    assert!(text.lines().count() < 15, "{text}");
     (status.unwrap(), text)
 }
 
@@ -73,28 +110,21 @@ async fn a_generated_shop_gets_a_true_verdict() {
     let (first, end) = seeds.split_once("..").unwrap();
     for_each_at_once(first.parse().unwrap()..end.parse().unwrap(), async |seed: u64| {
         let mut traits = generate(seed);
-        // A limit that docs/race.md states: without ids, second tickets can hide an oversell of the same size.
-        let hides_tickets =
-            matches!(traits.ids, Ids::OnlyTheBuyer | Ids::Nothing) || traits.trouble == Trouble::LosesAnswers;
-        if hides_tickets && (traits.keys, traits.stock) == (Keys::Race, Stock::SmallRace) {
+        let (_, text) = race(traits, true).await;
+        assert!(!text.contains("Unknown") && !text.contains("sold at "), "seed {seed}: {traits:?}\n{text}");
+
+        // No answer shows these oversells: the extra ticket is that of a lost copy of a double click.
+        let loses_copies = traits.trouble == Trouble::LosesAnswers && traits.keys == Keys::Race;
+        if loses_copies && traits.stock != Stock::Correct {
             traits.stock = Stock::Race;
         }
-        let flags = if traits.refusal == Refusal::OkInOtherWords { "--refused-text full" } else { "" };
-        let (status, text) = race(traits, flags).await;
+        let (status, text) = race(traits, false).await;
         let answers_all = matches!(traits.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
-        let names_no_ticket = match traits.ids {
-            Ids::OnlyTheBuyer | Ids::Nothing => true,
-            // To recognise these ids takes two buyers who repeat their purchase.
-            Ids::UnusualName | Ids::Location => traits.seats < 5,
-            _ => false,
-        };
-        // These two give the same answers: one has keys, and in the other the second tickets hide an oversell.
-        let is_ambiguous = match traits.keys {
-            Keys::ChecksStockFirst => names_no_ticket,
-            Keys::Ignores | Keys::Race => traits.stock == Stock::SmallRace,
-            _ => false,
-        };
-        assert!(status != 2 || !answers_all || is_ambiguous, "seed {seed}: {traits:?}\n{text}");
+        let has_ids = !matches!(traits.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
+        assert!(
+            status != 2 || !answers_all || (!has_ids && traits.seats > 1),
+            "seed {seed}: {traits:?}\n{text}"
+        );
     })
     .await;
 }
@@ -111,25 +141,31 @@ async fn a_typical_shop_gets_its_sentence() {
         (Traits { ids: Ids::BesideProduct, ..without_keys }, 1, second),
         (Traits { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
         (Traits { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 3 was sold 4 times"),
-        (Traits { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 0, "counts once"),
+        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 4 times"),
+        (Traits { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 2, "No id shows"),
         (Traits { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
-        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 0, "not tested"),
+        (Traits { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "no clear answer"),
         (Traits { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases got no clear answer"),
         (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases got no clear answer"),
-        (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 2, "--refused-text"),
+        (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
+        (
+            Traits { ids: Ids::SeatsLeft, stock: Stock::LosesUpdates, keys: Keys::Race, seats: 3, ..CORRECT },
+            2,
+            "No id shows",
+        ),
+        (Traits { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy }, 1, "4 tickets"),
         (Traits { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
         (
             Traits { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
             2,
-            "/0 \"No [2Jentry\"\n\nNothing was sold.",
+            "  refusal         403 No [2Jentry\n",
         ),
     ];
     for_each_at_once(cases, async |(traits, status, words)| {
-        let (exit, text) = race(traits, "").await;
+        let (exit, text) = race(traits, false).await;
         assert!(exit == status && text.contains(words), "{traits:?}\n{text}");
     })
     .await;

@@ -1,0 +1,99 @@
+// Turns an HTTP response into plain data that can be compared with other answers, and printed.
+import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
+import { leavesOf, oneLine, parseJson } from './text.js';
+
+/**
+ * @typedef {import('k6/http').Response} Response
+ * @typedef {'first' | 'repeat' | 'rush' | 'rest' | 'replay'} Step
+ * @typedef {object} Answer
+ * @property {{number: number, seat: number}} buyer
+ * @property {Step} step the part of the run that has sent the purchase
+ * @property {number} status 0 if there was no answer
+ * @property {'sale' | 'refusal' | null} stated what it is, if the user or the status says so
+ * @property {boolean} isNamed whether the user says so
+ * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
+ * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
+ * @property {string} text for people
+ */
+
+const TEXT_MAX = 20_000;
+
+/** @param {Response} res @param {Answer['buyer'] & {key: string}} buyer @param {Step} step @param {boolean} [isSale] @returns {Answer} */
+export function answerOf(res, { number, seat, key }, step, isSale) {
+  const has = (/** @type {string} */ text) => text && `${res.body ?? ''}\n${redirectOf(res)}`.includes(text);
+  /** @type {Answer['stated']} */
+  let stated = null;
+  if (has(REFUSED_TEXT) || isSale === false) stated = 'refusal';
+  else if (isSale || (res.status < 300 && has(SOLD_TEXT))) stated = 'sale';
+  const isNamed = stated !== null;
+  // After a redirect, the status is that of another page.
+  if (res.status >= 400 && res.status < 500 && !redirectOf(res)) stated ??= 'refusal';
+
+  const json = parseJson(String(res.body));
+  const leaves = leavesOf(res.body && json !== undefined ? json : contentOf(res));
+  const fields = leaves.map(([path, value]) => withoutNumbers(path) + (typeof value === 'string' ? '' : `=${value}`));
+  const form = `${res.status} ${[...new Set(fields)].sort()}`;
+  // What the buyer has sent is no id. A short value stays, because it may equal an id by chance.
+  const words = wordsOf([['url', redirectOf(res)], ...leaves], [key, ...secretsOf(res)].filter((sent) => sent.length >= 8));
+  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, form, words, text: show(res, 2000) };
+}
+
+/** Whether the shop may or may not have sold a ticket. @param {{status: number, stated?: Answer['stated']}} answer */
+export function isLost({ status, stated }) {
+  return !stated && (status === 0 || status >= 500);
+}
+
+/** Describes a response in one line, without the secrets of its request. @param {Response} res */
+export function show(res, most = 140) {
+  if (!res.status) return `no answer (${oneLine(res.error)})`;
+  const target = redirectOf(res).replace(/=[^&]{16,}/g, '=…');
+  return oneLine(`${res.status} ${hide(`${target} ${contentOf(res)}`, secretsOf(res), '***')}`, most);
+}
+
+/** @param {[string, unknown][]} leaves @param {string[]} secrets */
+function wordsOf(leaves, secrets) {
+  // A time is no id, so each becomes 0: a date, a time of day, a fraction, or a Unix time of these weeks.
+  const times = new RegExp(`\\b\\d{4}-\\d\\d-\\d\\d\\S*|\\d+[:.]\\d[\\d:.]*|\\b${String(Date.now()).slice(0, 3)}\\d{7,}`, 'g');
+  /** @type {Answer['words']} */
+  const words = {};
+  for (const [path, value] of leaves) {
+    const text = hide(String(value).slice(0, TEXT_MAX), secrets, '0').replace(times, '0');
+    let before = '';
+    for (const word of text.match(/[\w+-]+|[\u00a1-\uffff]+/g) ?? []) {
+      (words[withoutNumbers(`${path} ${before}`)] ??= []).push(word);
+      before = word;
+    }
+  }
+  return words;
+}
+
+/** @param {string} text */
+function withoutNumbers(text) {
+  return text.replace(/[\w-]+/g, (word) => (/\d/.test(word) ? '#' : word));
+}
+
+/** Returns the body, or the visible text of a page. @param {Response} res */
+function contentOf(res) {
+  const body = String(res.body ?? '');
+  const text = /^\s*[{[]/.test(body) ? body : body.replace(/<(script|style)[^]*?<\/\1>|<[^<>]*>/gi, ' ');
+  return text.replace(/\s+/g, ' ').slice(0, TEXT_MAX);
+}
+
+/** Returns the path and the query that an answer points to, or has led to. @param {Response} res */
+function redirectOf(res) {
+  const [from, to] = [res.request.url, res.headers.Location ?? res.url].map((url) => url.replace(/^\w+:\/\/[^/]*\/?/, '/'));
+  return from === to ? '' : to;
+}
+
+/** Returns the values of the request's headers, cookies and query. @param {Response} res */
+function secretsOf({ request }) {
+  const harmless = /^(content-|accept|user-agent|idempotency|connection|sec-)/i;
+  const headers = Object.entries(request.headers ?? {}).filter(([name]) => !harmless.test(name));
+  const parts = [...headers.flatMap(([, value]) => String(value).split(';')), ...request.url.split(/[?&]/).slice(1)];
+  return parts.map((part) => part.replace(/^\s*[\w.-]+[ =](?=[^=])/, '')).filter((secret) => secret.length > 2);
+}
+
+/** @param {string} text @param {string[]} secrets @param {string} mask */
+function hide(text, secrets, mask) {
+  return secrets.reduce((rest, secret) => rest.replaceAll(secret, mask), text);
+}

@@ -1,0 +1,116 @@
+// One buyer: takes the user's earlier steps, sends the purchase, and retries it.
+import http from 'k6/http';
+import { sleep } from 'k6';
+import { answerOf, isLost, show } from './answer.js';
+import { note } from './notes.js';
+import { BODY, HEADERS, METHOD, URLS } from './settings.js';
+import { unknown } from './thresholds.js';
+
+/**
+ * @typedef {import('k6/http').Response} Response
+ * @typedef {import('k6/http').Params} Params
+ * @typedef {import('k6/http').RequestBody} Body
+ * @typedef {{method: string, url: string, body: Body, headers: Record<string, string>}} Purchase
+ * @typedef {ReturnType<typeof newBuyer>} Buyer
+ * @typedef {{reset?(): void, prepare?(buyer: Buyer, purchase: Purchase): Response | void, isSale?(res: Response): boolean,
+ *   countTickets?(): unknown, hasNamedSeats?: boolean}} Shop
+ * @typedef {import('./answer.js').Answer} Answer
+ * @typedef {(step: Answer['step'], copies?: number, meetingPoint?: string) => Answer[]} Send sends one purchase, again with each call
+ */
+
+const TIMEOUT_CODE = 1050;
+http.setResponseCallback(http.expectedStatuses({ min: 200, max: 499 }));
+
+/** @param {number} number @param {number} seat @param {string} key */
+export function newBuyer(number, seat, key = crypto.randomUUID()) {
+  const jar = new http.CookieJar();
+  const url = fill(URLS[number % URLS.length], { number, seat, key });
+  const origin = originOf(url);
+  /** @param {string} method @param {string} path @param {Body | null} [body] @param {Params} [params] @returns {Response} */
+  const request = (method, path, body, params) =>
+    http.request(method, path.startsWith('/') ? origin + path : path, body, { jar, ...params });
+  return {
+    number, seat, key, jar, url, origin, request,
+    /** @param {string} path @param {Params} [params] */
+    get: (path, params) => request('GET', path, null, params),
+    /** @param {string} path @param {Body} [body] @param {Params} [params] */
+    post: (path, body, params) => request('POST', path, body, params),
+    /** @param {string} name */
+    cookie: (name) => jar.cookiesForURL(url)[name]?.[0],
+  };
+}
+
+/** @param {string} text @param {{number: number, seat: number, key: string}} buyer */
+export function fill(text, { number, seat, key }) {
+  return text.replace(/{buyer}/g, String(number)).replace(/{seat}/g, String(seat)).replace(/{key}/g, key);
+}
+
+/** @param {string} url */
+export function originOf(url) {
+  return url.split(/[/?#]/, 3).join('/');
+}
+
+/** Prevents a pass. @param {string} reason */
+export function doubt(reason) {
+  unknown.add(1);
+  note({ doubt: reason });
+}
+
+/** Takes the earlier steps. If one refuses, that is the answer to the purchase. @param {Shop} shop @param {Buyer} buyer @returns {Send} */
+export function prepare(shop, buyer) {
+  /** @type {Purchase} */
+  const purchase = { method: METHOD, url: buyer.url, body: fill(BODY, buyer), headers: { 'idempotency-key': buyer.key } };
+  for (const [name, value] of Object.entries(HEADERS)) purchase.headers[name] = fill(value, buyer);
+  const refusal = shop.prepare?.(buyer, purchase);
+  if (refusal) {
+    if (refusal.status === undefined) throw new Error('prepare() returns nothing, or the response that refuses the buyer');
+    if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
+    return (step) => [record(answerOf(refusal, buyer, step, false))];
+  }
+  const { method, body } = purchase;
+  /** @type {Record<string, string>} k6 sends an object as a form. */
+  const headers = typeof body === 'string' ? { 'content-type': 'application/json' } : {};
+  for (const [name, value] of Object.entries(purchase.headers)) {
+    // As in curl, an empty value removes a header.
+    if (value === '') delete headers[name.toLowerCase()];
+    else headers[name.toLowerCase()] = value;
+  }
+  let turn = buyer.number;
+  const ownUrl = purchase.url.startsWith('/') ? buyer.origin + purchase.url : purchase.url;
+  const nextUrl = () => (ownUrl === buyer.url ? fill(URLS[turn++ % URLS.length], buyer) : ownUrl);
+  return (step, copies = 1, meetingPoint = '') => {
+    const params = { headers, jar: buyer.jar, tags: { name: 'purchase', ...(meetingPoint && { together: meetingPoint }) } };
+    return http.batch(Array.from({ length: copies }, () => ({ method, url: nextUrl(), body, params }))).map((res) => {
+      if (res.status === 401) doubt('The shop did not accept the login of a buyer.');
+      if (res.error_code === TIMEOUT_CODE) doubt('A purchase has timed out, and the shop may still sell its ticket.');
+      return record(answerOf(res, buyer, step, shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined));
+    });
+  };
+}
+
+/** @param {Answer} answer */
+function record(answer) {
+  note({ answer });
+  return answer;
+}
+
+// If all retries of one buyer have failed, the later buyers of the same step make none.
+let retriesHelp = true;
+
+/**
+ * Returns these answers, and those of the retries that they need.
+ * @param {Answer[]} first @param {Send} send @param {boolean} hasKeys whether the shop has answered a repeat with the same id
+ */
+export function withRetries(first, send, hasKeys = false) {
+  /** @param {Answer} answer */
+  const needsRetry = ({ status, isNamed }) => (status ? !isNamed && (status === 429 || status >= 500) : hasKeys);
+  const answers = [...first];
+  for (let retry = 1; retriesHelp && answers.every(needsRetry); retry++) {
+    sleep(retry * (0.15 + Math.random() / 10));
+    const [answer] = send(first[0].step);
+    answers.push(answer);
+    // A 500 that stays may be the shop's way to refuse.
+    retriesHelp = !needsRetry(answer) || retry < (answer.status === 500 ? 3 : 10);
+  }
+  return answers;
+}

@@ -1,0 +1,117 @@
+// Prints the evidence and the verdict, for a terminal of 80 columns.
+import { BUYERS, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
+import { amount, oneLine } from './text.js';
+import { ofKind } from './tickets.js';
+import { judge } from './verdict.js';
+
+/**
+ * @typedef {import('./shapes.js').Reading} Reading
+ * @typedef {import('./verdict.js').Verdict} Verdict
+ */
+
+const EXAMPLE_WIDTH = 54;
+const GROUPS_OF_A_KIND_MAX = 5;
+
+/** @param {import('./verdict.js').Summary} data @param {import('./verdict.js').Shop} shop */
+export function report(data, shop) {
+  const verdict = judge(data, shop);
+  const unlessFailed = verdict.doubt ? 'unknown' : 'pass';
+  const result = verdict.isOversold || verdict.hasSecondTicket ? 'fail' : unlessFailed;
+  const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) => Object.values(thresholds ?? {}).every(({ ok }) => ok));
+  const countFlags = VERDICT_FILE ? "--count URL or --count-command 'COMMAND'" : setting('COUNT_URL', 'URL');
+  const advice = [
+    verdict.doubt,
+    !VERDICT_FILE && meetsThresholds !== (result === 'pass') &&
+      'The thresholds, and so the exit status, differ from this verdict. Set COUNT_URL or REFUSED_TEXT, or use `loadtest race`.',
+  ];
+  const sentences = [
+    aboutSeats(verdict),
+    aboutRepeats(verdict),
+    !shop.hasCount && 'This run has counted answers, which mislead if a shop queues its orders.',
+    !shop.hasCount && `To count the tickets, add ${countFlags}.`,
+    verdict.isOversold && 'How to repair it: docs/your-service.md#you-may-need-no-lock',
+  ];
+  const paragraphs = [table(verdict), wrap(aboutRun(verdict)), wrap(advice), wrap(sentences)];
+  const stdout = paragraphs.filter((lines) => lines.length).map((lines) => `${lines.join('\n')}\n`).join('\n');
+  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: result } : { stdout };
+}
+
+/** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
+function table({ readings, count }) {
+  const lines = [row('answers', 'counted as', 'example')];
+  for (const kind of new Set(readings.map((answer) => answer.kind))) {
+    const answers = ofKind(readings, kind);
+    const shapes = [...new Set(answers.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
+    for (const shape of shapes) {
+      const group = answers.filter((answer) => answer.shape === shape);
+      const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'));
+      lines.push(row(group.length, kind, example(group[0], mark)));
+      if (kind !== 'unknown' || !mark || count || group[0].status === 202) continue;
+      if (group[0].status < 300) lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
+      lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
+    }
+    const more = answers.filter(({ shape }) => !shapes.includes(shape)).length;
+    if (more) lines.push(row(more, kind, '(other shapes)'));
+  }
+  return lines;
+}
+
+/** @param {number | string} answers @param {string} kind @param {string} text */
+function row(answers, kind, text) {
+  return `${String(answers).padStart(7)}  ${kind.padEnd(16)}${text}`;
+}
+
+/**
+ * Returns a JSON member or a word that only this group has. It has no character that is special within a shell's single quotes.
+ * @param {Reading[]} group @param {Reading[]} others
+ */
+function markOf(group, others) {
+  if (!group[0].status || !others.length) return undefined;
+  const pieces = group[0].text.slice('200 '.length).match(/"\w+": ?(true|false|null|-?\d+)|[\w\u00c0-\u1fff\u3040-\ud7ff]{2,22}(?!\w*":)/g) ?? [];
+  const own = [...new Set(pieces)].filter((piece) =>
+    !others.some(({ text }) => text.includes(piece)) && group.every(({ text }) => text.includes(piece)));
+  // A number may be an id, which the next run does not have.
+  return own.find((piece) => /^\D{4,}$/.test(piece)) ?? own.find((piece) => group.length > 1 || !/\d/.test(piece));
+}
+
+/** Shortens an answer to its beginning, or to the part that tells it from the others. @param {Reading} answer */
+function example({ status, text }, mark = '') {
+  const at = text.indexOf(mark);
+  return oneLine(at + mark.length > EXAMPLE_WIDTH ? `${status} …${text.slice(Math.max(0, at - 16))}` : text, EXAMPLE_WIDTH);
+}
+
+/** @param {Verdict} verdict */
+function aboutRun({ meetings, count, readings, least, doubt }) {
+  const rush = meetings?.[0];
+  const sales = ofKind(readings, 'sale', 'second ticket').length;
+  return [
+    `The rush: ${rush?.sent ? `${amount(rush.sent, 'buyer')} within ${rush.within_ms.toFixed(1)} ms` : amount(BUYERS, 'buyer')}.`,
+    count && `The count: ${count.before} before the run, and ${count.after} after it.`,
+    meetings?.some((point) => point.incomplete_groups) && 'Warning: some buyers were too slow to join the rush.',
+    !doubt && readings.every(({ step, kind }) => step !== 'rush' || kind === 'refusal') &&
+      'Warning: the shop refused the whole rush, so this run could not find a race in it.',
+    count && sales > least && `Warning: ${sales} answers look like sales. That is fine if the shop queues its orders. ` +
+      'If it does not, count the rows of the tickets: a race can falsify a counter.',
+  ];
+}
+
+/** @param {Verdict} verdict */
+function aboutSeats({ least, most, isOversold, isExact, sharedSeat, doubt }) {
+  if (doubt) return 'Unknown: could not tell whether your shop oversells.';
+  const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
+  if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
+  const seat = sharedSeat ? ` Seat ${sharedSeat[0]} was sold ${sharedSeat[1]} times.` : '';
+  return `Oversold: your shop sold ${isExact ? '' : 'at least '}${result}${seat}`;
+}
+
+/** @param {Verdict} verdict */
+function aboutRepeats({ hasSecondTicket, countsOnce }) {
+  if (TWICE === 0) return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
+  if (hasSecondTicket) return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
+  return countsOnce ? 'A repeated purchase counts once.' : 'Unknown: could not tell whether a repeated purchase counts twice.';
+}
+
+/** @param {(string | false | undefined)[]} texts */
+function wrap(texts) {
+  return texts.flatMap((text) => (text || '').match(/\S.{0,79}(?=\s|$)|\S+/g) ?? []);
+}

@@ -1,0 +1,85 @@
+// Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales are one ticket.
+// An id is recognised by how its values behave, not by its name.
+import { isLost } from './answer.js';
+import { lastOf, readShapes } from './shapes.js';
+
+/** @typedef {import('./shapes.js').Reading} Reading */
+
+/** Says how each answer counts. @param {import('./answer.js').Answer[]} answers in the order of the run */
+export function readTickets(answers) {
+  const all = readShapes(answers);
+  const replays = all.filter(({ step }) => step === 'replay');
+  const sales = all.filter(({ kind, step }) => kind === 'sale' && step !== 'replay');
+  const refusals = all.filter(({ kind }) => kind === 'refusal');
+  const firstSales = new Map([...sales].reverse().map((sale) => [sale.buyer.number, sale]));
+  const lastAnswers = new Map(all.map((answer) => [answer.buyer.number, answer]));
+
+  const places = firstSales.size > 1 ? Object.keys(sales[0].words) : [];
+  const stocks = places.filter((place) => countsDown(sales, place));
+  const ids = places.filter((place) => !stocks.includes(place) && isUnique(sales, place) && !isEcho(sales, place));
+  // A value that also changes when nothing is sold, such as the id of a request, proves no second ticket.
+  const proofs = [...stocks, ...ids.filter((place) => !varies(refusals, place) && !varies(replays, place))];
+
+  /** Whether a later answer has an id of the buyer's first sale. @param {Reading} answer */
+  function repeatsId(answer) {
+    const first = firstSales.get(answer.buyer.number);
+    return first && first !== answer && ids.some((place) => valueAt(answer, place) === valueAt(first, place));
+  }
+  // A retry shows what became of a lost answer only if the shop repeats a ticket even when it is sold out.
+  const trustsRetries = replays.some((answer) => answer.kind !== 'refusal' && repeatsId(answer));
+
+  /** @param {Reading} answer @returns {Reading['kind']} */
+  function kindOf(answer) {
+    const first = firstSales.get(answer.buyer.number);
+    if (answer.kind === 'refusal' || answer === first) return answer.kind;
+    if (isLost(answer)) {
+      const isSettled = first || lastAnswers.get(answer.buyer.number)?.kind === 'refusal';
+      return trustsRetries && isSettled ? 'retried' : 'unknown';
+    }
+    const differs = first && proofs.some((place) => varies([first, answer], place));
+    if (repeatsId(answer)) return differs && answer.step !== 'replay' ? 'unclear repeat' : 'same ticket';
+    if (answer.kind === 'unknown') return 'unknown';
+    // No seat was left for a replay, unless each has got a new id.
+    if (answer.step === 'replay') return ids.some((place) => varies(replays, place)) ? 'unclear repeat' : 'same ticket';
+    return differs ? 'second ticket' : 'unclear repeat';
+  }
+
+  const readings = all.map((answer) => ({ ...answer, kind: kindOf(answer), repeatsId: Boolean(repeatsId(answer)) }));
+  return { readings, trustsRetries, isSoldOut: lastOf(all)?.kind === 'refusal' };
+}
+
+/** @template {Reading} T @param {T[]} readings @param {Reading['kind'][]} kinds */
+export function ofKind(readings, ...kinds) {
+  return readings.filter(({ kind }) => kinds.includes(kind));
+}
+
+/** Whether each sale has a value that no other buyer has. @param {Reading[]} sales @param {string} place */
+function isUnique(sales, place) {
+  const owners = new Map(sales.map((sale) => [valueAt(sale, place), sale.buyer.number]));
+  return !owners.has('') && sales.every((sale) => owners.get(valueAt(sale, place)) === sale.buyer.number);
+}
+
+/** Whether the values only repeat what the buyers have sent, as `user-7` does. @param {Reading[]} sales @param {string} place */
+function isEcho(sales, place) {
+  return /** @type {const} */ (['number', 'seat']).some((sent) => {
+    const rests = sales.map((sale) => valueAt(sale, place).replace(new RegExp(`^(.*)${sale.buyer[sent]}`), '$1'));
+    return new Set(rests).size === 1;
+  });
+}
+
+/** Whether a number falls by up to one with each sale, as the free seats do. @param {Reading[]} sales @param {string} place */
+function countsDown(sales, place) {
+  const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));
+  const start = Math.max(...numbers.filter((_, at) => sales[at].buyer.number === sales[0].buyer.number));
+  return numbers.every((number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length);
+}
+
+/** @param {Reading[]} answers @param {string} place */
+function varies(answers, place) {
+  return new Set(answers.map((answer) => valueAt(answer, place)).filter(Boolean)).size > 1;
+}
+
+/** @param {Reading} answer @param {string} place */
+function valueAt(answer, place) {
+  return answer.words[place]?.join(' ') ?? '';
+}

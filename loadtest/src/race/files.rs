@@ -1,0 +1,64 @@
+//! The files of the script: the short one that a user edits, and the folder `race` beside it with the modules that it imports.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+
+const SCRIPT: &str = include_str!("../../scripts/own-shop.js");
+const MODULES: &[(&str, &str)] = &[
+    ("answer.js", include_str!("../../scripts/race/answer.js")),
+    ("buyer.js", include_str!("../../scripts/race/buyer.js")),
+    ("count.js", include_str!("../../scripts/race/count.js")),
+    ("notes.js", include_str!("../../scripts/race/notes.js")),
+    ("report.js", include_str!("../../scripts/race/report.js")),
+    ("run.js", include_str!("../../scripts/race/run.js")),
+    ("settings.js", include_str!("../../scripts/race/settings.js")),
+    ("shapes.js", include_str!("../../scripts/race/shapes.js")),
+    ("text.js", include_str!("../../scripts/race/text.js")),
+    ("thresholds.js", include_str!("../../scripts/race/thresholds.js")),
+    ("tickets.js", include_str!("../../scripts/race/tickets.js")),
+    ("verdict.js", include_str!("../../scripts/race/verdict.js")),
+];
+
+/// Writes the script and its modules, and overwrites nothing. Several scripts can share the modules.
+pub(super) fn write(script: &Path) -> anyhow::Result<()> {
+    let folder = script.with_file_name("race");
+    for (name, text) in MODULES {
+        ensure!(
+            !fs::read(folder.join(name)).is_ok_and(|found| found != text.as_bytes()),
+            "--init: the folder {} has another {name}; move that folder away",
+            folder.display()
+        );
+    }
+    create(script, SCRIPT)?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let mut missing = MODULES.iter().filter(|(name, _)| !folder.join(name).exists());
+    missing.try_for_each(|(name, text)| create(&folder.join(name), text))
+}
+
+/// Refuses another k6 script before it buys anything, and one that would ignore the count.
+pub(super) fn check(script: &Path, needs_count: bool) -> anyhow::Result<()> {
+    let name = script.display();
+    ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
+    let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
+    if text.contains("race/run.js") {
+        return Ok(());
+    }
+    // Earlier releases wrote all code into the one file.
+    ensure!(
+        text.contains(super::VERDICT_FILE),
+        "--script: {name} is not from --init; run it with `loadtest run`"
+    );
+    ensure!(
+        !needs_count,
+        "--script: {name} is too old for a count; copy its object `shop` into a new file from --init"
+    );
+    Ok(())
+}
+
+fn create(path: &Path, text: &str) -> anyhow::Result<()> {
+    let written = fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.with_context(|| format!("cannot create {}", path.display()))
+}
