@@ -41,7 +41,7 @@ pub struct Node {
     is_among_all: bool,
     client_url: String,
     service: LockService,
-    consensus: Consensus<Tokio>,
+    pub(crate) consensus: Consensus<Tokio>,
     faults: NodeFaults,
     closing: CancellationToken,
     api: http::Api,

@@ -1,6 +1,6 @@
-//! A leader that is asked to stop.
+//! A leader that is asked to stop. The simulation tests the deadlines, and followers that fail.
 
-use testkit::found_within;
+use lock_api::ClusterStatus;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -9,19 +9,27 @@ use crate::HostedNode;
 /// With two members, the one that remains cannot win an election. So it leads only after a hand-over.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hosted_leader_hands_over_before_it_stops() {
-    // On a busy machine, a hand-over can miss its deadline, or member 2 can be elected first.
-    eventually(2 * SOON, "a hand-over", async || {
-        let mut cluster = Cluster::stopped(2);
-        cluster.launch(1).await;
-        let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
-        let status = || cluster.service(1).status();
-        let first = eventually(SOON, "a leader", async || status().applied_index.and(status().leader)).await;
-
-        founder.stop().await.unwrap();
-        let second =
-            found_within(Duration::from_secs(1), async || status().leader.filter(|id| *id == 2)).await;
-        cluster.stop(1).await;
-        second.filter(|_| first == 1)
+    let mut cluster = Cluster::stopped(2);
+    cluster.launch(1).await;
+    // Without its timer, member 2 begins an election only if the leader asks for one.
+    let follower = cluster.node(1).consensus.raft().clone();
+    follower.runtime_config().tick(false);
+    let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
+    let (http, url) = (service_kit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
+    let term = eventually(SOON, "member 2 to follow member 1", async || {
+        let status: ClusterStatus = http.get(&url).send().await.ok()?.json().await.ok()?;
+        status.replication.first()?.silent_ms.map(|_| status.term)
     })
     .await;
+
+    let taking_over = async {
+        let wait = follower.wait(Some(2 * SOON));
+        wait.metrics(|metrics| metrics.current_term > term, "member 2 begins an election").await.unwrap();
+        // On a busy machine, the request for the vote can time out. The timer repeats it.
+        follower.runtime_config().tick(true);
+        wait.current_leader(2, "member 2 leads").await.unwrap();
+    };
+    let (stopped, ()) = tokio::join!(founder.stop(), taking_over);
+    stopped.unwrap();
+    cluster.stop(1).await;
 }

@@ -40,6 +40,11 @@ impl Member {
         &self.service
     }
 
+    /// Does what a node does before it stops.
+    pub(crate) async fn hand_over(&self) {
+        self.consensus.hand_over(&self.service.status()).await;
+    }
+
     pub(crate) fn raft(&self) -> Raft<Cfg<SimRt>, StateMachine<SimRt>> {
         self.consensus.raft().clone()
     }

@@ -2,6 +2,7 @@
 
 mod batching;
 mod elections;
+mod stop;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use openraft::AsyncRuntime;
 
 pub use batching::{hand_overs, keep_alives};
 pub use elections::{Elections, elections};
+pub use stop::{Mishap, Stop, stop_leader};
 
 use crate::client::{Caller, Session};
 use crate::cluster::Member;

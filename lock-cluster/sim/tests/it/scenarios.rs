@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lock_sim::scenarios::{elections, hand_overs, keep_alives};
+use lock_sim::scenarios::{Mishap, elections, hand_overs, keep_alives, stop_leader};
 
 #[test]
 fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
@@ -32,4 +32,26 @@ fn keep_alives_share_log_entries_and_delay_no_other_command() {
 fn an_acquire_that_has_to_wait_shares_the_log_entry_of_the_release_before_it() {
     let entries = hand_overs(1, 50);
     assert!(entries <= 60, "50 hand-overs needed {entries} entries");
+}
+
+#[test]
+fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
+    for nodes in [3, 5] {
+        let failures = (0..nodes - 1).flat_map(|at| [Mishap::Crash(at), Mishap::Pause(at)]);
+        for mishap in failures.chain([Mishap::Nothing]) {
+            for seed in 1..=if thorough::enabled!() { 20 } else { 2 } {
+                let stop = stop_leader(seed, nodes as u64, mishap);
+                assert!(stop.has_successor, "seed {seed}, {nodes} nodes, {mishap:?}: {stop:?}");
+                // Without a hand-over, the followers would wait at least so long.
+                assert!(stop.took < Duration::from_millis(900), "seed {seed}, {mishap:?}: {stop:?}");
+                println!("seed {seed}, {nodes} nodes, {mishap:?}: {} ms", stop.took.as_millis());
+            }
+        }
+    }
+}
+
+#[test]
+fn a_leader_whose_followers_do_not_answer_stops_after_a_second() {
+    let stop = stop_leader(1, 3, Mishap::PauseAll);
+    assert!(!stop.has_successor && stop.took < Duration::from_millis(1010), "{stop:?}");
 }

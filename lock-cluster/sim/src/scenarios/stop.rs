@@ -1,0 +1,58 @@
+//! The leader is asked to stop, in the moment in which one of its followers fails.
+//!
+//! The leader cannot know of that failure yet, so it may choose this follower as its successor.
+
+use std::time::Duration;
+
+use openraft::AsyncRuntime;
+
+use super::start_nodes;
+use crate::runtime::{Scope, SimRt};
+
+/// What happens to a follower. The number is its place among the followers, from 0.
+#[derive(Debug, Clone, Copy)]
+pub enum Mishap {
+    /// All followers run.
+    Nothing,
+    /// It is killed.
+    Crash(usize),
+    /// It is paused.
+    Pause(usize),
+    /// All followers are paused.
+    PauseAll,
+}
+
+/// The result of the scenario.
+#[derive(Debug)]
+pub struct Stop {
+    /// For how long the leader has delayed its stop.
+    pub took: Duration,
+    /// Whether another node leads after that time.
+    pub has_successor: bool,
+}
+
+/// Runs the scenario. No follower begins an election by itself, so only the hand-over can make it the leader.
+pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
+    SimRt::with_seed(seed).block_on(async {
+        let (mut world, _) = start_nodes(seed, nodes).await;
+        // All followers copy the log.
+        SimRt::sleep(Duration::from_secs(2)).await;
+        let leader = world.leader().expect("there were no faults");
+        let id = leader.id();
+        let followers: Vec<_> = world.ids().filter(|other| *other != id).collect();
+        for &follower in &followers {
+            world.network.member(follower).expect("it runs").raft().runtime_config().tick(false);
+        }
+        match mishap {
+            Mishap::Nothing => {}
+            Mishap::Crash(at) => world.crash(followers[at]).await,
+            Mishap::Pause(at) => world.pause(followers[at]),
+            Mishap::PauseAll => followers.iter().for_each(|&follower| world.pause(follower)),
+        }
+
+        let (began, scope) = (world.elapsed(), leader.scope().clone());
+        Scope::spawn(Some(scope), async move { leader.hand_over().await }).await.expect("no panic");
+        world.crash(id).await;
+        Stop { took: world.elapsed() - began, has_successor: world.leader().is_some() }
+    })
+}
