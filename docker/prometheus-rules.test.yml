@@ -66,6 +66,22 @@ tests:
       - {eval_time: 30m, alertname: CardChargedTwice, exp_alerts: *charged}
       - {eval_time: 41m, alertname: CardChargedTwice}
 
+  - name: counts that become slow are absent once and then a minute old, and only the error fires
+    interval: 1m
+    input_series:
+      - series: seats_oversold{service="boxoffice", instance="a", strategy="none"}
+        values: 0 stale 0 1
+      - series: count_age_seconds{service="boxoffice", count="seats"}
+        values: 0 stale 63 63
+      - series: count_age_seconds{service="boxoffice", count="pending"}
+        values: 0x3
+      - series: count_age_seconds{service="boxoffice", count="charges"}
+        values: 0x3
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ShopNotCounted}
+      - {eval_time: 3m, alertname: ShopNotCounted}
+      - {eval_time: 3m, alertname: SeatOversold, exp_alerts: *oversold}
+
   - name: a cancellation that lowers the number stays silent
     interval: 1m
     input_series:

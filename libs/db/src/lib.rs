@@ -80,6 +80,6 @@ pub use tx::{Ended, Tx};
 #[doc(hidden)]
 pub use db::Inner as __Inner;
 #[doc(hidden)]
-pub use pool::__in_time;
+pub use pool::{__in_time, __snapshot_in_time};
 #[doc(hidden)]
 pub use tx::Inner as __TxInner;

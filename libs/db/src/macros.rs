@@ -30,20 +30,23 @@ macro_rules! with_tx {
 #[macro_export]
 macro_rules! with_reader {
     ($db:expr, $c:ident => $body:expr) => {
+        $crate::with_reader!($db, __in_time, $c => $body)
+    };
+    ($db:expr, $in_time:ident, $c:ident => $body:expr) => {
         match $db.__inner() {
-            $crate::__Inner::Sqlite(engine) => $crate::__read!(engine, $c => $body),
-            $crate::__Inner::Postgres(engine) => $crate::__read!(engine, $c => $body),
+            $crate::__Inner::Sqlite(engine) => $crate::__read!(engine, $in_time, $c => $body),
+            $crate::__Inner::Postgres(engine) => $crate::__read!(engine, $in_time, $c => $body),
         }
     };
 }
 
 /// Like [`with_reader!`], for several queries that all see the database as it was at one moment. Writers do not wait for them.
 ///
-/// Give `&mut *c` to each query.
+/// Give `&mut *c` to each query. A snapshot may take 30 seconds instead of 10, so use it also for a query that reads a whole table.
 #[macro_export]
 macro_rules! with_snapshot {
     ($db:expr, $c:ident => $body:expr) => {
-        $crate::with_reader!($db, connection => {
+        $crate::with_reader!($db, __snapshot_in_time, connection => {
             let mut snapshot = sqlx::Connection::begin_with(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *snapshot;
             // Its own block, so that a `return` in `body` also ends the transaction.
@@ -58,10 +61,13 @@ macro_rules! with_snapshot {
 #[macro_export]
 macro_rules! __read {
     ($engine:expr, $c:ident => $body:expr) => {
+        $crate::__read!($engine, __in_time, $c => $body)
+    };
+    ($engine:expr, $in_time:ident, $c:ident => $body:expr) => {
         match $engine.readers().lend().await {
             Ok(mut lent) => {
                 let $c = lent.connection();
-                let result = $crate::__in_time(async { $body }).await;
+                let result = $crate::$in_time(async { $body }).await;
                 lent.end(result.is_ok());
                 result
             }

@@ -270,6 +270,11 @@ pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::
     timeout(WAIT_MAX, work).await.map_err(|_| timed_out("the database did not answer in time"))?
 }
 
+/// Does the same with a longer limit, because a snapshot may read whole tables.
+pub async fn __snapshot_in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
+    timeout(3 * WAIT_MAX, work).await.map_err(|_| timed_out("the snapshot took too long"))?
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -243,3 +243,18 @@ async fn a_commit_that_serializable_refuses_keeps_the_connections_open() {
     assert!(service_db::is_retryable(&second.commit(()).finish().await.unwrap_err()));
     assert_eq!(insert().await.1, session);
 }
+
+#[tokio::test]
+async fn a_snapshot_may_take_30_seconds() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = connect(&service_db::sqlite_url(&folder.path().join("slow.db"))).await;
+    for (seconds, succeeds) in [(11, true), (31, false)] {
+        let read = with_snapshot!(db, _c => {
+            tokio::time::pause();
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            tokio::time::resume();
+            Ok(())
+        });
+        assert_eq!(read.is_ok(), succeeds, "{seconds} seconds");
+    }
+}

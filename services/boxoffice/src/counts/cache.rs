@@ -2,19 +2,24 @@
 //!
 //! Every client may scrape, and a count reads whole tables. So only one count runs at a time, and a pause follows it. During the
 //! pause, all scrapes get its result. A count that has failed has no result, and is followed by a pause, too.
+//!
+//! A slow count ends after the scrape that has started it, and its pause may end before the next scrape. So its result is also
+//! returned while the next count is late. The result of a quick count is not: if that shop is suddenly silent, it may be down.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use service_kit::metrics::Sample;
 use service_kit::peer::CallError;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 /// How long a scrape waits for a count. The Prometheus of Docker Compose waits 5 seconds for the whole answer.
 const SCRAPE_WAIT: Duration = Duration::from_secs(3);
-const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
+/// No older result is returned. This allows one scrape in five minutes, after which Prometheus itself treats a value as absent.
+const AGE_MAX: Duration = Duration::from_secs(6 * 60);
 /// The pause is this many times as long as the count, within the next two limits.
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -25,6 +30,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Cache {
     /// Locked while the count runs.
     last: Arc<Mutex<Last>>,
+    /// The last result, if it came too late for its scrape. It can be read while the next count runs.
+    late: watch::Sender<Option<Counted>>,
     shutdown: CancellationToken,
 }
 
@@ -45,23 +52,29 @@ impl<F: Future<Output = Result<Vec<Sample>, CallError>> + Send + 'static> Count 
 
 impl Cache {
     pub(super) fn new(shutdown: CancellationToken) -> Self {
-        Self { last: Arc::new(Mutex::new(Last { result: None, pause_ends: Instant::now() })), shutdown }
+        let last = Last { result: None, pause_ends: Instant::now() };
+        Self { last: Arc::new(Mutex::new(last)), late: watch::Sender::default(), shutdown }
     }
 
-    /// Runs `count` if the pause is over, and returns the newest result. Returns `None` if the count has failed or is late.
+    /// Runs `count` if the pause is over, and returns the newest result. Returns `None` if the numbers are not known.
     pub(super) async fn get(&self, count: impl Count) -> Option<Counted> {
-        timeout(SCRAPE_WAIT, self.wait_for(count)).await.ok()?
+        let deadline = Instant::now() + SCRAPE_WAIT;
+        match timeout_at(deadline, self.wait_for(count, deadline)).await {
+            Ok(result) => result,
+            Err(_) => self.late.borrow().clone().filter(|late| late.began.elapsed() <= AGE_MAX),
+        }
     }
 
-    async fn wait_for(&self, count: impl Count) -> Option<Counted> {
+    async fn wait_for(&self, count: impl Count, deadline: Instant) -> Option<Counted> {
         let mut last = self.last.clone().lock_owned().await;
         if Instant::now() < last.pause_ends {
             return last.result.clone();
         }
         // The count has its own task. Otherwise a client that disconnects would end it, and no pause would follow.
-        let shutdown = self.shutdown.clone();
+        let (late, shutdown) = (self.late.clone(), self.shutdown.clone());
         let task = tokio::spawn(async move {
             *last = shutdown.run_until_cancelled(run(count)).await?;
+            late.send_replace(last.result.clone().filter(|_| Instant::now() >= deadline));
             last.result.clone()
         });
         task.await.ok()?
@@ -117,6 +130,42 @@ mod tests {
         sleep(PAUSE_MIN).await;
         assert_eq!(scrape(&cache, 2, SCRAPE_WAIT + SECOND).await, None);
         assert_eq!(scrape(&cache, 3, Duration::ZERO).await, Some(2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_rare_scrape_gets_the_slow_count_of_the_scrape_before() {
+        for (takes, every) in [(4, 60), (20, 60), (4, 300), (29, 300)] {
+            let cache = Cache::new(CancellationToken::new());
+            for (value, expected) in [(1, None), (2, Some(1)), (3, Some(2))] {
+                assert_eq!(
+                    scrape(&cache, value, takes * SECOND).await,
+                    expected,
+                    "{takes} s, every {every} s"
+                );
+                sleep(every * SECOND - SCRAPE_WAIT).await;
+            }
+            sleep(AGE_MAX - every * SECOND).await;
+            assert_eq!(scrape(&cache, 4, takes * SECOND).await, None, "the result is too old");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_result_is_never_returned_after_a_count_has_failed() {
+        for fails_after in [SECOND, 4 * SECOND, 2 * COUNT_TIMEOUT] {
+            let cache = Cache::new(CancellationToken::new());
+            scrape(&cache, 0, 4 * SECOND).await;
+            sleep(60 * SECOND).await;
+            let failing = async move {
+                sleep(fails_after).await;
+                Err(CallError::Unreachable { peer: "test", reason: String::new() })
+            };
+            assert_eq!(cache.get(failing).await.is_some(), fails_after > SCRAPE_WAIT);
+            // One scrape during the pause, and one that starts a slow count.
+            for wait in [fails_after.min(COUNT_TIMEOUT), PAUSE_MAX] {
+                sleep(wait).await;
+                assert_eq!(scrape(&cache, 1, 4 * SECOND).await, None, "{fails_after:?}");
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,14 +8,15 @@ mod cache;
 
 use std::collections::BTreeSet;
 
+use serde::de::DeserializeOwned;
 use service_kit::metrics::Sample;
-use service_kit::peer::CallError;
+use service_kit::peer::{Call, CallError};
 use ticketing_types::PaymentId;
 use ticketing_types::billing::PaymentIds;
 use ticketing_types::counts::ChargeTerms;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 
-use self::cache::Cache;
+use self::cache::{COUNT_TIMEOUT, Cache};
 use crate::domain::counts;
 use crate::state::AppState;
 
@@ -56,12 +57,12 @@ impl Counts {
 }
 
 async fn count_seats(state: AppState) -> Result<Vec<Sample>, CallError> {
-    let seats = state.inventory().peer.get("/v1/counts/seats").send().await?.body;
+    let seats = read(state.inventory().peer.get("/v1/counts/seats")).await?;
     Ok([counts::tickets_sold(&seats), counts::seats_oversold(&seats)].concat())
 }
 
 async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
-    let pending = state.checkout().peer.get("/v1/counts/pending").send().await?.body;
+    let pending = read(state.checkout().peer.get("/v1/counts/pending")).await?;
     Ok(counts::pending(pending))
 }
 
@@ -71,16 +72,21 @@ async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError>
     // 1. A buyer pays twice only if checkout has repeated a purchase, or the card gateway has repeated a charge.
     let mut repeated = BTreeSet::new();
     for service in [gateway, checkout] {
-        repeated.extend(service.get("/v1/counts/repeated").send::<Vec<PaymentId>>().await?.body);
+        repeated.extend(read::<Vec<PaymentId>>(service.get("/v1/counts/repeated")).await?);
     }
 
     // 2. Read only these purchases, and their charges. A correct shop has none.
     let (mut purchases, mut charges) = (Vec::new(), Vec::new());
     for ids in Vec::from_iter(repeated).chunks(IDS_AT_ONCE) {
         let terms = checkout.post("/v1/counts/terms").json(&PaymentIds { payment_ids: ids.to_vec() });
-        purchases.extend(terms.send::<Vec<ChargeTerms>>().await?.body);
+        purchases.extend(read::<Vec<ChargeTerms>>(terms).await?);
         let ledger = gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references: ids.to_vec() });
-        charges.extend(ledger.send::<Ledger>().await?.body.totals);
+        charges.extend(read::<Ledger>(ledger).await?.totals);
     }
     Ok(counts::cards_charged_twice(&purchases, &charges))
+}
+
+/// Sends one call of a count, which may take longer than the front door's other calls.
+async fn read<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
+    Ok(call.timeout(COUNT_TIMEOUT).send().await?.body)
 }

@@ -1,7 +1,7 @@
 //! Finds the pending purchases, and those that a double click has made, for the metrics.
 
 use chrono::{DateTime, Utc};
-use service_db::with_reader;
+use service_db::{with_reader, with_snapshot};
 use sqlx::QueryBuilder;
 use ticketing_types::PaymentId;
 use ticketing_types::counts::{ChargeTerms, PendingCounts};
@@ -33,7 +33,7 @@ impl Store {
     /// Returns the ids of the purchases that have the same buyer and key as another one.
     pub(crate) async fn repeated_purchases(&self) -> sqlx::Result<Vec<String>> {
         let ids_by_key: Vec<String> =
-            with_reader!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)?;
+            with_snapshot!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)?;
         Ok(ids_by_key.iter().flat_map(|ids| ids.split(' ')).map(str::to_owned).collect())
     }
 

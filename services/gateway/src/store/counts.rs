@@ -1,6 +1,6 @@
 //! Finds the references that were charged more than once, for the metrics.
 
-use service_db::with_reader;
+use service_db::with_snapshot;
 use ticketing_types::PaymentId;
 
 use super::Store;
@@ -14,6 +14,6 @@ const REPEATED: &str = "
 impl Store {
     /// Returns the references that have several authorizations, or several captures.
     pub(crate) async fn repeated_references(&self) -> sqlx::Result<Vec<PaymentId>> {
-        with_reader!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)
+        with_snapshot!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)
     }
 }
