@@ -154,9 +154,17 @@ test("mishaps of the talk", (t) => withShop(async ({ shop, visit }) => {
     assert.deepEqual(await checkFigures(shop, page), [1]);
   });
 
-  await t.test("leaving the talk for Explore ends its waiting requests and its poll", async () => {
+  await t.test("leaving the talk for Explore ends its waiting requests and its poll, and another try has the answers", async () => {
+    const poll = async () => (await shop.get("/v1/audience")).poll;
     await play(page, "race", 3);
+    await eventually(async () => assert(await poll()));
+    await shop.call("POST", "/v1/poll/answers", { poll: (await poll()).id, phone: "asleep", option: 1 });
     await page.getByRole("link", { name: "Explore" }).click();
     await checkNothingIsLeft(shop);
+
+    await page.goBack();
+    await shows(page, "#line", /^This part was interrupted/);
+    for (const frame of [1, 2, 3, 4]) assert.equal((await pressKey(page)).frame, frame);
+    assert.deepEqual((await poll()).tally, [0, 1]);
   });
 }));

@@ -54,6 +54,33 @@ async fn finish(door: &Door, clicks: &str) -> Value {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_page_that_was_disconnected_repeats_its_scene_with_the_votes() {
+    let shop = AllInOne::start(None, |_| {}).await;
+    let door = &shop.door;
+    let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
+    let start = async || {
+        let started = send(door.request(Method::PUT, "/v1/scene?page=a").json(&setup)).await;
+        started.is(200).body["scene"]["votes"]["yes"].clone()
+    };
+    let connect = async || door.request(Method::GET, "/v1/stream?page=a").send().await.unwrap();
+    for (is_cleared, kept) in [(false, 1), (true, 0)] {
+        let stream = connect().await;
+        assert_eq!(start().await, 0);
+        door.post("/v1/scene/votes", &json!({ "voter": "a phone", "guess": true })).await.is(200);
+        drop(stream);
+        scene_when(door, "the scene to end", Value::is_null).await;
+        if is_cleared {
+            door.request(Method::DELETE, "/v1/stage").send().await.unwrap().error_for_status().unwrap();
+        }
+        let _stream = connect().await;
+        assert_eq!(start().await, kept);
+        assert_eq!(start().await, 0, "a reset begins empty");
+    }
+    shop.stop().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_steps_work_across_processes() {
     let programs = Programs::start(Wiring::Embedded).await;
     let door = &programs.door;

@@ -179,7 +179,10 @@ export class Player {
   #askRoom() {
     const { line, poll = line, options } = this.frame;
     if (!options) return;
-    this.visit.poll = { id: `talk-${freshKey()}`, question: poll, options };
+    const before = this.visit.poll;
+    // Another try has come back to its question. With the same id, the shop keeps the answers.
+    const id = before?.question === poll && before.right === undefined ? before.id : `talk-${freshKey()}`;
+    this.visit.poll = { id, question: poll, options };
     this.#offerPoll();
   }
 

@@ -31,6 +31,8 @@ struct Poll {
     asked_at: DateTime<Utc>,
     answers: Ballots<usize>,
     owner: Option<Owner>,
+    /// Set when its page has left. That page may only have lost its connection, so the answers stay until it repeats the question.
+    is_hidden: bool,
 }
 
 impl Audience {
@@ -50,10 +52,10 @@ impl Audience {
     ) -> Result<(), Problem> {
         asked.check()?;
         self.poll = Some(match self.poll.take() {
-            Some(poll) if poll.asked.id == asked.id && poll.asked.options.len() == asked.options.len() => {
-                Poll { asked, owner, ..poll }
+            Some(poll) if poll.is_continued_by(&asked, owner.as_ref()) => {
+                Poll { asked, owner, is_hidden: false, ..poll }
             }
-            _ => Poll { asked, owner, asked_at: now, answers: Ballots::default() },
+            _ => Poll { asked, owner, asked_at: now, answers: Ballots::default(), is_hidden: false },
         });
         Ok(())
     }
@@ -94,14 +96,17 @@ impl Audience {
         }
     }
 
-    /// Forgets the phones that have left, and the poll of a page that was closed. Call it regularly.
+    /// Forgets the phones that have left, and hides the poll of a page that has left. Call it regularly.
     pub(crate) fn expire(&mut self, pages: &Pages, now: Instant) {
         self.phones.retain(|seen_at| now.saturating_duration_since(seen_at) <= JOINED_FOR);
-        self.poll.take_if(|poll| poll.owner.as_mut().is_some_and(|owner| pages.has_left(owner, now)));
+        if let Some(Poll { owner: Some(owner), is_hidden, .. }) = &mut self.poll {
+            *is_hidden |= pages.has_left(owner, now);
+        }
     }
 
     pub(crate) fn view(&self) -> AudienceView {
-        AudienceView { phones: self.phones.len(), poll: self.poll.as_ref().map(Poll::view) }
+        let shown = self.poll.as_ref().filter(|poll| !poll.is_hidden);
+        AudienceView { phones: self.phones.len(), poll: shown.map(Poll::view) }
     }
 
     fn question_of_lab(&mut self) -> Option<&mut Question> {
@@ -110,6 +115,12 @@ impl Audience {
 }
 
 impl Poll {
+    fn is_continued_by(&self, asked: &Question, owner: Option<&Owner>) -> bool {
+        let is_other_page = self.owner.as_ref().zip(owner).is_some_and(|(old, new)| !old.is_same_page(new));
+        let is_new_talk = self.is_hidden && is_other_page;
+        self.asked.id == asked.id && self.asked.options.len() == asked.options.len() && !is_new_talk
+    }
+
     fn view(&self) -> PollView {
         let Question { id, question, options, right, why, .. } = self.asked.clone();
         let (is_closed, answered) = (!self.asked.is_open(), self.answers.len());
@@ -154,6 +165,25 @@ mod tests {
             ask(&mut audience, None, page);
             audience.expire(&pages, Instant::now() + Duration::from_secs(60));
             assert_eq!(audience.view().poll.is_some(), stays, "{page:?}");
+        }
+    }
+
+    #[test]
+    fn a_page_that_returns_finds_its_answers_and_another_page_begins_empty() {
+        for (is_closed, right) in [(false, None), (true, None), (true, Some(2))] {
+            for (next_page, kept) in [(Some("talk"), 1), (None, 1), (Some("next-talk"), 0)] {
+                let mut audience = Audience::default();
+                ask(&mut audience, None, Some("talk"));
+                let answer = PollAnswer { poll: "sold".to_owned(), phone: "a".to_owned(), option: 2 };
+                audience.answer(answer, ([10, 0, 0, 1], 1).into()).unwrap();
+                let asked = &mut audience.poll.as_mut().unwrap().asked;
+                (asked.is_closed, asked.right) = (is_closed, right);
+
+                audience.expire(&Pages::default(), Instant::now() + Duration::from_secs(3600));
+                assert!(audience.view().poll.is_none());
+                ask(&mut audience, Some(2), next_page);
+                assert_eq!(audience.view().poll.unwrap().tally.unwrap(), [0, 0, kept], "{next_page:?}");
+            }
         }
     }
 

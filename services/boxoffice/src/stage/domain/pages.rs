@@ -34,6 +34,12 @@ pub(crate) struct Owner {
     seen_at: Instant,
 }
 
+impl Owner {
+    pub(crate) fn is_same_page(&self, other: &Self) -> bool {
+        self.page == other.page
+    }
+}
+
 /// The names of the open streams.
 #[derive(Debug, Default)]
 pub(crate) struct Pages(Mutex<Vec<Weak<str>>>);

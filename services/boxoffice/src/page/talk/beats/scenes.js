@@ -37,6 +37,7 @@ class Director {
   /** Begins a new scene. */
   async letAnaRead(protection = this.protection) {
     this.facts.scene = (await this.shop.call("PUT", `/v1/scene?page=${PAGE}&vote=false`, setupOf(protection))).scene;
+    this.facts.next = undefined;
     await this.advance(ANA, READ);
   }
 
@@ -102,10 +103,16 @@ class Director {
   }
 }
 
-/** @type {(protection: string, moves: ((scene: Director) => Promise<void>)[]) => import("./index.js").Play<Facts>} */
-const play = (protection, moves) => ({
+/**
+ * @param {string} protection
+ * @param {((scene: Director) => Promise<void>)[]} moves
+ * @param {number} movesPerScene for a beat with two scenes. Another try repeats only the scene that has failed.
+ * @returns {import("./index.js").Play<Facts>}
+ */
+const play = (protection, moves, movesPerScene = moves.length) => ({
   place: "inventory",
   moves: moves.map((move) => (shop, facts, reveal) => move(new Director(shop, facts, reveal, protection))),
+  retryFrom: (frame) => frame - (frame % movesPerScene),
   check: async (shop, { scene }) => expect(!scene || scene.result || (await shop.call("GET", "/v1/scene")).scene?.event_id === scene.event_id, INTERRUPTED),
   draw: ({ scene, next }) => drawRace(scene ?? emptyScene(setupOf(protection)), { next }),
 });
@@ -129,7 +136,7 @@ const inTransactions = play("transaction", [
     await scene.writeLate("refused_change");
     expect(scene.facts.scene?.columns[ANA].answer === "sold-out");
   },
-]);
+], 2);
 
 /** @type {import("./index.js").Play<Facts>} Its last frame is the table of lab 13. */
 export const transaction = {
@@ -173,4 +180,4 @@ export const token = play("raft", [
     await scene.sellTo(ANA);
   },
   (scene) => scene.writeLate("refused_change"),
-]);
+], 2);

@@ -23,8 +23,8 @@ use utoipa::ToSchema;
 
 use self::column::{Column, KeepAlive};
 pub(crate) use self::setup::{Challenge, Setup};
-pub(crate) use self::votes::Vote;
 use self::votes::Votes;
+pub(crate) use self::votes::{KeptVotes, Vote};
 use crate::domain::audit::{Statement, is_complete};
 
 /// What the presenter does.

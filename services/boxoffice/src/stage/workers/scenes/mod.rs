@@ -22,7 +22,7 @@ use utoipa::ToSchema;
 
 use self::purchases::Purchases;
 use crate::stage::domain::pages::{Owner, Pages};
-use crate::stage::domain::scene::{Action, Challenge, Scene, Setup, Vote, refused};
+use crate::stage::domain::scene::{Action, Challenge, KeptVotes, Scene, Setup, Vote, refused};
 use crate::state::AppState;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -49,6 +49,7 @@ pub(crate) struct Scenes {
     view: watch::Sender<SceneView>,
     /// Locked during calls to the services, so that older orders do not follow newer ones.
     running: Mutex<Option<Running>>,
+    kept: parking_lot::Mutex<Option<KeptVotes>>,
 }
 
 /// A scene that has no result yet.
@@ -105,6 +106,9 @@ impl Scenes {
         purchases.observe(state, &mut scene).await;
 
         let (mut running, now) = (self.running.lock().await, Instant::now());
+        if let (Some(kept), Some(owner), true) = (self.kept.lock().take(), &owner, has_vote) {
+            scene.votes = kept.for_next(setup, owner, now);
+        }
         self.change(|shown| *shown = Some(scene.clone()));
         if let Some(before) =
             running.replace(Running { scene, purchases, owner, started_at: now, acted_at: now })
@@ -147,6 +151,7 @@ impl Scenes {
     /// Removes the scene from the pages, and releases its purchases.
     pub(crate) async fn end(&self, state: &AppState) {
         self.remove(state, &mut *self.running.lock().await).await;
+        *self.kept.lock() = None;
     }
 
     async fn remove(&self, state: &AppState, running: &mut Option<Running>) {
@@ -165,6 +170,10 @@ impl Scenes {
         };
         let has_left = owner.as_mut().is_some_and(|owner| pages.has_left(owner, Instant::now()));
         if has_left || acted_at.elapsed() > IDLE_MAX || started_at.elapsed() > TIME_MAX {
+            if has_left && let Some((owner, Scene { votes, setup, .. })) = owner.take().zip(self.view().scene)
+            {
+                *self.kept.lock() = Some(KeptVotes { votes, setup, owner, ended_at: Instant::now() });
+            }
             self.remove(state, &mut running).await;
             return Ok(());
         }
