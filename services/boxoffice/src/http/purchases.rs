@@ -112,7 +112,9 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    state.checkout().forward(request).await
+    // A second cancellation of a purchase changes nothing.
+    let is_repeatable = true;
+    state.checkout().send(&upstream::copy(request).await?, is_repeatable).await
 }
 
 fn key_of(headers: &HeaderMap) -> Option<IdempotencyKey> {
