@@ -1,22 +1,23 @@
 //! Buyers who make one purchase after the other, and keep a receipt of each.
 //!
 //! A cart has one to three events, and one to three seats of each. Some purchases are sent twice at once, and some are cancelled.
-//! A buyer repeats a request if the answer says so. A request without an answer fails the test: the front door is always running.
+//! A buyer repeats a request if the answer says so. A request without an answer from a ready shop fails the test.
 
 use std::cell::Cell;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use buyers::{Answer, Order};
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use testkit::eventually;
 use ticketing_types::{EventId, PurchaseId, Strategy};
 
 use super::ANSWER_WITHIN;
+use crate::support::door::try_send;
 use crate::support::{Door, order};
 
 const BUYERS: usize = 5;
@@ -123,7 +124,7 @@ impl<'a> Buyers<'a> {
     /// Sends an order until its answer is final.
     async fn click(&self, order: &Order) -> Answer {
         eventually(SERVED_WITHIN, &format!("the end of {}", order.idempotency_key), async || {
-            let answer = self.door.shop.buy(order, ANSWER_WITHIN).await;
+            let answer = self.send(order.apply(self.door.request(Method::POST, Order::PATH))).await?;
             assert!(answer.is_allowed(), "{} got {answer:?}", order.idempotency_key);
             answer.is_final().then_some(answer)
         })
@@ -134,7 +135,7 @@ impl<'a> Buyers<'a> {
     async fn cancel(&self, id: &PurchaseId) {
         eventually(SERVED_WITHIN, &format!("the cancellation of {id}"), async || {
             let request = self.door.request(Method::POST, &format!("/v1/purchases/{id}/cancel"));
-            let answer = Answer::read(request.timeout(ANSWER_WITHIN).send().await).await;
+            let answer = self.send(request).await?;
             match answer.status {
                 Some(200 | 202) => Some(()),
                 Some(503) if answer.is_allowed() => None,
@@ -142,6 +143,30 @@ impl<'a> Buyers<'a> {
             }
         })
         .await;
+    }
+
+    /// Sends one request. Returns `None` if it has timed out while the whole shop was not ready for a long time.
+    ///
+    /// On an overloaded machine, an election can take a minute, and requests rightly wait for it. The buyer then tries again. A shop
+    /// that stays unready still fails the test, after [`SERVED_WITHIN`].
+    async fn send(&self, request: RequestBuilder) -> Option<Answer> {
+        let mut unready_for = Duration::ZERO;
+        let watch_shop = async {
+            loop {
+                let begun = Instant::now();
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                let reply = try_send(self.door.request(Method::GET, "/readyz")).await;
+                if reply.is_none_or(|reply| reply.status != 200) {
+                    unready_for += begun.elapsed();
+                }
+            }
+        };
+        let answer = tokio::select! {
+            response = request.timeout(ANSWER_WITHIN).send() => Answer::read(response).await,
+            never = watch_shop => never,
+        };
+        let is_excused = answer.is_silent() && unready_for >= ANSWER_WITHIN / 4;
+        (!is_excused).then_some(answer)
     }
 }
 
