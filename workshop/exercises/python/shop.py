@@ -21,6 +21,33 @@ class Stock(NamedTuple):
     version: int
 
 
+class LockTimeout(Exception):
+    pass
+
+
+# en: The fencing token of a lock. It is a number, and it releases the lock at the end of a `with` block.
+# es: El fencing token de un bloqueo. Es un número, y libera el bloqueo al final de un bloque `with`.
+class Grant(int):
+    names: tuple[str, ...]
+    _used = False
+
+    @property
+    def fencing_token(self) -> int:
+        return int(self)
+
+    def is_lost(self) -> bool:
+        return not holds(self.names[0])
+
+    def __enter__(self) -> Grant:
+        if self._used:
+            raise RuntimeError("Call shop.lock for each block / Llama a shop.lock para cada bloque")
+        self._used = True
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        unlock(*self.names)
+
+
 # en: Reads the stock. With a token, the shop refuses writes with a lower token from now on.
 # es: Lee el inventario. Con un token, la tienda rechaza desde ahora las escrituras con un token menor.
 def read(event: str | None = None, *, token: int | None = None) -> Stock:
@@ -37,16 +64,26 @@ def write(
     return "ok" in call("POST", "stock", seats=seats, event=event, token=token, version=version, tickets=tickets)
 
 
-# en: Waits for the lock, and returns its fencing token.
-# es: Espera el bloqueo y devuelve su fencing token.
-def lock(*names: str) -> int:
-    return call("POST", "lock", name=names)["token"]
+# en: Waits for the lock, and returns its fencing token. Call `unlock` later, or write `with shop.lock("gala"):`.
+# en: With wait=0, a busy lock raises LockTimeout. Any other wait has no limit here.
+# es: Espera el bloqueo y devuelve su fencing token. Llama luego a `unlock`, o escribe `with shop.lock("gala"):`.
+# es: Con wait=0, un bloqueo ocupado lanza LockTimeout. Aquí, cualquier otra espera no tiene límite.
+def lock(*names: str, wait: float = 10) -> Grant:
+    reply = call("POST", "lock", name=names, wait=wait > 0)
+    if "token" not in reply:
+        raise LockTimeout(*names)
+    grant = Grant(reply["token"])
+    grant.names = names
+    return grant
 
 
 # en: Returns the token, or None if the lock is busy.
 # es: Devuelve el token, o None si el bloqueo está ocupado.
-def try_lock(*names: str) -> int | None:
-    return call("POST", "lock", name=names, wait=False).get("token")
+def try_lock(*names: str) -> Grant | None:
+    try:
+        return lock(*names, wait=0)
+    except LockTimeout:
+        return None
 
 
 # en: Returns whether this copy holds the lock at this moment.

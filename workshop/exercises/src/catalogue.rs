@@ -29,6 +29,13 @@ macro_rules! code {
     };
 }
 
+/// Adds the rule that all exercises have.
+macro_rules! task {
+    ($en:literal, $es:literal,) => {
+        [concat!($en, " Release any lock that you take."), concat!($es, " Libera todo bloqueo que tomes.")]
+    };
+}
+
 pub(crate) const HELPER: Code = code!("shop");
 pub(crate) const CALLS: Text = [include_str!("../calls/en.md"), include_str!("../calls/es.md")];
 
@@ -39,7 +46,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::Seat,
         faults: Faults::None,
         title: ["The race", "La carrera"],
-        task: [
+        task: task![
             "One seat is left. Ana and Ben each run a copy of this program at the same moment. Each write \
              that the shop accepts sells a ticket. Change the program so that exactly one of them gets a \
              ticket.",
@@ -56,7 +63,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::Seat,
         faults: Faults::None,
         title: ["Released too early", "Liberado demasiado pronto"],
-        task: [
+        task: task![
             "This program reads under a lock and writes under a lock. Still, Ana and Ben can both get the \
              last seat. Change it so that exactly one of them gets a ticket.",
             "Este programa lee con un bloqueo y escribe con un bloqueo. Aun así, Ana y Ben pueden conseguir \
@@ -71,7 +78,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::Seat,
         faults: Faults::LongPause,
         title: ["The paused holder", "El titular en pausa"],
-        task: [
+        task: task![
             "Now the holder of a lock can be paused between any two calls. Its lock expires, and the other \
              buyer buys the last seat. Then the first one continues, and does not know of the pause. Sell \
              exactly one ticket.",
@@ -88,7 +95,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::Seat,
         faults: Faults::AnyPause,
         title: ["The paused holder who writes first", "El titular en pausa que escribe primero"],
-        task: [
+        task: task![
             "This program sends its fencing token with the write. But now the paused holder can continue at \
              any moment, also before the next holder has written. Sell exactly one ticket.",
             "Este programa envía su fencing token al escribir. Pero ahora el titular en pausa puede \
@@ -104,7 +111,7 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::SamePurchase,
         faults: Faults::None,
         title: ["The double click", "El doble clic"],
-        task: [
+        task: task![
             "Ana clicks twice, so two copies of this program pay for the same purchase. Charge her card \
              exactly once, and record the payment.",
             "Ana hace clic dos veces, así que dos copias de este programa pagan la misma compra. Cobra a su \
@@ -119,13 +126,15 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::OwnPurchase,
         faults: Faults::Losses,
         title: ["The lost reply", "La respuesta perdida"],
-        task: [
-            "Ana and Ben each pay for their own purchase. Up to two charges end with a timeout: the request \
+        task: task![
+            "Ana and Ben each pay for their own purchase. A charge can end with a timeout: the request \
              or the reply was lost, and you cannot know which. Charge each card exactly once, and record \
-             both payments.",
-            "Ana y Ben pagan cada uno su propia compra. Hasta dos cobros quedan sin respuesta: se perdió la \
+             both payments. An outage can last for many tries. After three, you may stop and record \
+             nothing: the buyer then runs the program again.",
+            "Ana y Ben pagan cada uno su propia compra. Un cobro puede quedar sin respuesta: se perdió la \
              petición o la respuesta, y no puedes saber cuál. Cobra a cada tarjeta exactamente una vez y \
-             registra los dos pagos.",
+             registra los dos pagos. Una caída puede durar muchos intentos. Tras tres, puedes terminar sin \
+             registrar nada: el comprador ejecutará el programa otra vez.",
         ],
         starter: code!("06-lost-reply"),
         solution: code!("06-lost-reply-solution"),
@@ -136,11 +145,13 @@ pub(crate) static EXERCISES: [Exercise; 7] = [
         goal: Goal::TwoEvents,
         faults: Faults::None,
         title: ["Two locks in opposite order", "Dos bloqueos en orden opuesto"],
-        task: [
+        task: task![
             "Ana wants rock and jazz. Ben wants jazz and rock. Each event has one seat left. One buyer must \
-             get both tickets, the other none, and both programs must end.",
+             get both tickets, the other none, and both programs must end. The program must also work for \
+             carts that share only one event.",
             "Ana quiere rock y jazz. Ben quiere jazz y rock. A cada evento le queda un asiento. Un comprador \
-             debe recibir los dos boletos, el otro ninguno, y los dos programas deben terminar.",
+             debe recibir los dos boletos, el otro ninguno, y los dos programas deben terminar. El programa \
+             también debe funcionar con carritos que solo tienen un evento en común.",
         ],
         starter: code!("07-two-locks"),
         solution: code!("07-two-locks-solution"),

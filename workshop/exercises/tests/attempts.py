@@ -103,6 +103,7 @@ def fences_the_read():
     token = shop.lock("gala")
     if seats := shop.read(token=token).seats:
         shop.write(seats - 1, token=token)
+    shop.unlock("gala")
 
 
 def looks_twice():
@@ -122,6 +123,7 @@ def forgets_the_record():
 def waits_for_the_first_click():
     if shop.try_lock(shop.PURCHASE):
         pay()
+        shop.unlock(shop.PURCHASE)
     while not shop.is_paid():
         time.sleep(0.001)
 
@@ -136,6 +138,52 @@ def charges(key, attempts):
     shop.record_payment()
 
 
+def charges_in_rounds(key, tries, rounds, then="stops"):
+    shop.lock(shop.PURCHASE)
+    keys = (random_id() if key == "random" else shop.PURCHASE for _ in range(int(rounds)))
+    answered = any(shop.charge(key) for key in keys for _ in range(int(tries)))
+    if answered or then == "records":
+        shop.record_payment()
+    if answered or then != "returns":
+        shop.unlock(shop.PURCHASE)
+    if not answered and then == "raises":
+        raise TimeoutError
+
+
+def ignores_the_last_reply():
+    if any(shop.charge(shop.PURCHASE) for _ in range(4)):
+        shop.record_payment()
+    else:
+        shop.charge(shop.PURCHASE)
+
+
+def keeps_the_lock_if(reason):
+    shop.lock("gala")
+    stock = shop.read()
+    outcome = "sold-out"
+    if stock.seats:
+        outcome = "sold" if shop.write(stock.seats - 1, version=stock.version) else "refused"
+    if outcome != reason:
+        shop.unlock("gala")
+
+
+def keeps_the_lock_if_paid():
+    shop.lock(shop.PURCHASE)
+    if not shop.is_paid():
+        pay()
+        shop.unlock(shop.PURCHASE)
+
+
+def locks_the_cart(name):
+    events = sorted(shop.EVENTS)
+    locked({"joined": "-".join(events), "first": events[0], "last": events[-1]}[name], "sell_both")
+
+
+def ignores_the_cart():
+    shop.EVENTS = ["jazz", "rock"]
+    locked("all", "sell_both")
+
+
 def locks_as_given():
     for event in shop.EVENTS:
         shop.lock(event)
@@ -145,6 +193,7 @@ def locks_as_given():
 def locks_together():
     shop.lock(*set(shop.EVENTS))
     sell_both()
+    shop.unlock(shop.EVENTS[0])
 
 
 def one_event_at_a_time():
@@ -206,6 +255,7 @@ def sends_the_token_as_version():
 
 def sends_the_token_once():
     sell(token=shop.lock("gala"))
+    shop.unlock("gala")
 
 
 def sends_the_time_as_token():
@@ -268,6 +318,7 @@ def reads_at_once(sequence):
     for connection in connections:
         connection.recv(1000)
     sell_both()
+    shop.unlock(shop.EVENTS[0])
 
 
 def releases_and_retries(tries):
@@ -302,6 +353,7 @@ def forgets_to_read_in_the_last_try(tries):
 def tries_to_pay(tries):
     if any(shop.try_lock(shop.PURCHASE) for _ in range(int(tries))):
         pay()
+        shop.unlock(shop.PURCHASE)
 
 
 def takes_the_lock_often(times):
@@ -318,6 +370,7 @@ def polls_until_a_deadline():
     while now < 6:
         if shop.try_lock(shop.PURCHASE):
             pay()
+            shop.unlock(shop.PURCHASE)
             return
         now += turn
     open(has_waited, "w").close()

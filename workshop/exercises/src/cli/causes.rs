@@ -27,8 +27,11 @@ pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
         )
     });
     forgotten
+        .or_else(|| kept_lock(failure, lang))
+        .or_else(|| outage(failure, lang))
         .or_else(|| several_tickets(failure, lang))
         .or_else(|| random_lock(failure, lang))
+        .or_else(|| carts(failure, lang))
         .or_else(|| keys(failure, lang))
 }
 
@@ -37,6 +40,62 @@ pub(super) fn reports_missing_await(output: &str) -> bool {
     ["this call needs \"await\"", "le falta \"await\"", "' was never awaited"]
         .iter()
         .any(|it| output.contains(it))
+}
+
+fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
+    matches!(failure.wrong, Wrong::KeptLock { .. }).then(|| {
+        tr!(
+            lang,
+            "The next buyer must wait until that lock expires. Release it on every path, also before an early return.",
+            "El siguiente comprador debe esperar a que caduque. Libéralo siempre, también si el programa sale antes."
+        )
+    })
+}
+
+fn outage(failure: &Failure, lang: Lang) -> Option<String> {
+    Some(match failure.wrong {
+        _ if failure.found_by != FoundBy::Outage => return None,
+        Wrong::ChargedTwice { .. } if steps_of(failure, 1).next().is_some() => tr!(
+            lang,
+            "The program gave up, so Ana clicked again. The new run needs the same key: make it from the purchase.",
+            "El programa se rindió y Ana hizo otro clic. Hace falta la misma clave: créala a partir de la compra."
+        ),
+        Wrong::ChargedTwice { .. } => tr!(
+            lang,
+            "No reply does not mean \"failed\". Keep the same key, however many tries it takes.",
+            "Sin respuesta no significa «falló». Usa la misma clave en todos los intentos."
+        ),
+        Wrong::NotCharged { .. } => tr!(
+            lang,
+            "No reply does not mean \"paid\". Retry until a reply comes, or stop and record nothing.",
+            "Sin respuesta no significa «pagado». Reintenta hasta recibirla, o termina sin registrar nada."
+        ),
+        _ => return None,
+    })
+}
+
+fn carts(failure: &Failure, lang: Lang) -> Option<String> {
+    if failure.world.copies != Copies::OverlappingCarts {
+        return None;
+    }
+    let calls = |who| steps_of(failure, who).filter_map(|step| Some(step.exchange()?.0));
+    if calls(1)
+        .any(|call| matches!(call, Call::Write { event, .. } if !failure.world.cart(1).contains(event)))
+    {
+        return Some(tr!(
+            lang,
+            "Ben got a ticket that is not in his cart. Take the events from `EVENTS`.",
+            "Ben recibió un boleto que no está en su carrito. Toma los eventos de `EVENTS`."
+        ));
+    }
+    let [of_ana, of_ben] = BOTH.map(|who| calls(who).flat_map(Call::lock_names).collect::<Vec<_>>());
+    (!of_ana.is_empty() && !of_ana.iter().any(|name| of_ben.contains(name))).then(|| {
+        tr!(
+            lang,
+            "Both want rock, but their locks have different names, so neither waits. Take one lock for each event.",
+            "Los dos quieren rock, pero sus bloqueos tienen nombres distintos y ninguno espera. Toma un bloqueo por evento."
+        )
+    })
 }
 
 fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {

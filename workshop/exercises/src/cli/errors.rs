@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 
 use super::report::Report;
 use super::table::{Narrator, copy_name};
-use super::{causes, line_ends};
+use super::{causes, line_ends, old_helper};
 use crate::judge::{Error, RUNS_MAX};
 use crate::lang::tr;
 use crate::model::call::{Call, Next};
@@ -103,6 +103,14 @@ impl Report<'_> {
                 "did not wait for a call: an `await` is missing.\nIts output below names the line.",
                 "no esperó una llamada: falta un `await`.\nSu salida, más abajo, indica la línea."
             ),
+            Problem::Crashed(_) if old_helper::is_blamed_by(output) => {
+                let init = exercise_command(lang, "init --language python");
+                tr!(
+                    lang,
+                    "uses `with`, which needs a newer shop.py.\nRename your shop.py, and run this in its folder: {init}",
+                    "usa `with`, que necesita un shop.py más reciente.\nCambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
+                )
+            }
             Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
                 (Some(code), _) => tr!(
                     lang,

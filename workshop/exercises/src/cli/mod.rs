@@ -4,6 +4,7 @@ mod causes;
 mod check;
 mod errors;
 mod line_ends;
+mod old_helper;
 mod report;
 mod starters;
 mod table;
@@ -117,6 +118,9 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
     if let Some((name, rest)) = args.command.split_first() {
         let program =
             Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
+        if let Some(line) = old_helper::update(lang) {
+            note(&line);
+        }
         return check::run(exercise, &program, lang, args.watch).await;
     }
     if args.watch {

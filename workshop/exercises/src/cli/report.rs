@@ -3,7 +3,7 @@
 use super::table::{BUYERS, Narrator, copy_name};
 use super::{causes, line_ends};
 use crate::catalogue::Exercise;
-use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, Tried, Verdict};
+use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, OUTAGE_TRIES_MAX, Tried, Verdict};
 use crate::lang::{Lang, plural, tr};
 use crate::layout::{self, paragraph};
 use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
@@ -109,7 +109,8 @@ impl Report<'_> {
                 "A key or the name of a lock is made from the clock",
                 "Una clave o el nombre de un bloqueo se crea con el reloj"
             ),
-            _ if *world != World::all(world.goal)[0] => {
+            FoundBy::Outage => tr!(lang, "In a long outage", "En una caída larga"),
+            _ if *world != World::all(world.goal)[0] && !matches!(failure.wrong, Wrong::KeptLock { .. }) => {
                 let world = self.world(*world);
                 tr!(
                     lang,
@@ -186,6 +187,9 @@ impl Report<'_> {
                 purchase,
                 tr!(lang, "was charged, but no payment is recorded", "pagó, pero el pago no está registrado"),
             ),
+            Wrong::KeptLock { who } => {
+                about(who, tr!(lang, "ended and still holds a lock", "terminó y aún tiene un bloqueo"))
+            }
             Wrong::Deadlock => tr!(lang, "a deadlock", "un interbloqueo (deadlock)"),
         }
     }
@@ -193,6 +197,10 @@ impl Report<'_> {
     fn world(&self, world: World) -> String {
         let (lang, seats) = (self.lang, world.seats[0]);
         match (world.goal, world.copies) {
+            _ if world == World::OUTAGE => tr!(lang, "a long outage", "una caída larga"),
+            (_, Copies::OverlappingCarts) => {
+                tr!(lang, "carts that share one event", "carritos que comparten un evento")
+            }
             (Goal::Seat, _) => {
                 let s = plural(seats);
                 tr!(lang, "{seats} seat{s}", "{seats} asiento{s}")
@@ -227,8 +235,8 @@ impl Report<'_> {
             Faults::AnyPause => tr!(lang, "1 pause of any length", "1 pausa de cualquier duración"),
             Faults::Losses => tr!(
                 lang,
-                "{LOSSES_MAX} lost requests or replies",
-                "{LOSSES_MAX} peticiones o respuestas perdidas"
+                "{LOSSES_MAX} lost requests or replies, and up to {OUTAGE_TRIES_MAX} in an outage",
+                "{LOSSES_MAX} peticiones o respuestas perdidas, y hasta {OUTAGE_TRIES_MAX} en una caída"
             ),
         };
         let text = tr!(
@@ -248,6 +256,13 @@ impl Report<'_> {
                  If the program gives up later, what it then does is unknown.",
                 " Una llamada repetida se sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras. \
                  Si el programa se rinde más tarde, no se sabe qué hace entonces."
+            ),
+            Some(Coverage::ShortOutage) => tr!(
+                self.lang,
+                " The judge did not wait for the whole outage. If the program gives up later, what it then does \
+                 is unknown. To find out, shorten its sleeps or raise --timeout.",
+                " El juez no esperó toda la caída. Si el programa se rinde más tarde, no se sabe qué hace \
+                 entonces. Para saberlo, acorta sus esperas o aumenta --timeout."
             ),
             Some(Coverage::TooManyOrders) => tr!(
                 self.lang,

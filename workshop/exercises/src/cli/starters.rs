@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 
-use super::say;
+use super::{old_helper, say};
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
 use crate::lang::{Lang, tr};
 use crate::layout::TEXT_WIDTH;
@@ -96,6 +96,12 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
         ));
     }
     for (name, text) in files(language, lang) {
+        if name == old_helper::FILE
+            && let Some(line) = old_helper::update(lang)
+        {
+            report(&line);
+            continue;
+        }
         report(&match create(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {

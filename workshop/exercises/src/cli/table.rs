@@ -46,6 +46,7 @@ impl<'a> Narrator<'a> {
         self.shows_versions = calls.iter().any(|call| matches!(call, Call::Write { version: Some(_), .. }));
 
         let mut cells: Vec<_> = steps.iter().map(|(who, step)| (*who, self.step(*who, step))).collect();
+        self.fold_outage(steps, &mut cells);
         for (who, call) in waiting {
             let call = self.call(call);
             cells.push((*who, tr!(self.lang, "{call}: waits for ever", "{call}: espera para siempre")));
@@ -91,6 +92,20 @@ impl<'a> Narrator<'a> {
         }
     }
 
+    /// Replaces the retries of an outage, and the calls between them, with one row.
+    fn fold_outage(&self, steps: &[(Who, Step)], cells: &mut Vec<(Who, String)>) {
+        let mut lost = steps.iter().enumerate().filter(|(_, (_, step))| matches!(step, Step::Lost(..)));
+        let Some((first, (who, charge))) = lost.next() else { return };
+        let retries: Vec<_> =
+            lost.take_while(|(_, (_, step))| step.exchange() == charge.exchange()).collect();
+        if let [_, .., (last, _)] = retries[..] {
+            let count = retries.len();
+            let text =
+                tr!(self.lang, "({count} more tries, also lost)", "({count} intentos más, también perdidos)");
+            cells.splice(first + 1..=last, [(*who, text)]);
+        }
+    }
+
     fn step(&mut self, who: Who, step: &Step) -> String {
         let lang = self.lang;
         match step {
@@ -107,7 +122,7 @@ impl<'a> Narrator<'a> {
                 let whose = ["her", "his"][who];
                 tr!(lang, "(paused; {whose} lock expires)", "(en pausa; su bloqueo caduca)")
             }
-            Step::End => tr!(lang, "(ends; the locks are released)", "(termina; se liberan sus bloqueos)"),
+            Step::End => tr!(lang, "(ends without unlock)", "(termina sin liberar)"),
         }
     }
 
@@ -177,6 +192,7 @@ pub(super) fn copy_name(world: World, lang: Lang, who: Who) -> String {
     let number = who + 1;
     match world.copies {
         Copies::TwoBuyers => BUYERS[who].into(),
+        Copies::OverlappingCarts => format!("{} ({})", BUYERS[who], world.cart(who).join(", ")),
         Copies::DoubleClick => tr!(lang, "Ana (click {number})", "Ana (clic {number})"),
         Copies::TwoPurchases => tr!(lang, "Ana (purchase {number})", "Ana (compra {number})"),
     }

@@ -63,7 +63,7 @@ impl Task {
         starters::translate(self.exercise.solution[self.language as usize], self.lang)
     }
 
-    /// Writes the starters that the current folder lacks. Changes no file that exists.
+    /// Writes the starters that the current folder lacks. Changes no file that the learner has edited.
     pub fn write_starters(&self) -> Result<(), String> {
         starters::write(self.language, self.lang, |_| {})
     }

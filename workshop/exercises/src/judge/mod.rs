@@ -7,8 +7,10 @@
 //! and then all other orders, as far as [`LOOP_RUNS_MAX`] allows.
 //!
 //! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more runs test
-//! this: they look for keys and names from the clock, for random decisions, and for two calls at once.
+//! this: they look for keys and names from the clock, for random decisions, and for two calls at once. Where
+//! replies can be lost, a long outage comes last.
 
+mod outage;
 mod runs;
 mod times;
 mod together;
@@ -27,8 +29,9 @@ use crate::model::order::{Order, Step};
 use crate::model::search::{Findings, Loops, Stop, search};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
-use crate::model::{BOTH, Who};
+use crate::model::{BOTH, Faults, Who};
 use crate::program::{Problem, Program, Running};
+pub(crate) use outage::OUTAGE_TRIES_MAX;
 use runs::{blame, next_second};
 use together::Pace;
 
@@ -56,6 +59,7 @@ pub(crate) struct Tried {
     pub(crate) gives_up: bool,
     /// The longest orders that end well.
     samples: Vec<Order>,
+    kept_lock: Option<(Order, Wrong)>,
 }
 
 /// Whether a bound has left orders out. A later variant leaves out more.
@@ -66,6 +70,8 @@ pub(crate) enum Coverage {
     FirstTurns,
     /// The orders of the loops need too many runs or states.
     TooManyOrders,
+    /// The program sleeps too long for all tries of an outage.
+    ShortOutage,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,6 +80,7 @@ pub(crate) enum FoundBy {
     InStep,
     /// The order went well before, when the clock showed other times.
     Clock,
+    Outage,
 }
 
 pub(crate) struct Failure {
@@ -127,6 +134,11 @@ impl<'a> Judge<'a> {
             }
         }
         verdict.failure = verdict.failure.map(|failure| Failure { found_by: FoundBy::Clock, ..failure });
+        if verdict.failure.is_none() && self.exercise.faults == Faults::Losses {
+            let (tried, failure) = self.try_outages().await?;
+            verdict.tried.push(tried);
+            verdict.failure = failure;
+        }
         Ok(verdict)
     }
 
@@ -134,11 +146,11 @@ impl<'a> Judge<'a> {
         let mut tried = Vec::new();
         for world in World::all(self.exercise.goal) {
             let mut runs_left = RUNS_MAX;
-            let Findings { stop, complete, orders, has_repeats, gives_up, .. } =
+            let Findings { stop, complete, orders, has_repeats, gives_up, kept_lock, .. } =
                 self.explore(world, Loops::Whole, &mut runs_left).await?;
             let coverage = if has_repeats { Coverage::FirstTurns } else { Coverage::AllOrders };
             let samples = complete.into_iter().rev().take(REPEATED_ORDERS).collect();
-            tried.push(Tried { world, orders, coverage, gives_up, samples });
+            tried.push(Tried { world, orders, coverage, gives_up, samples, kept_lock });
             let failure = match stop {
                 Some(stop) => Some(self.show(stop, Loops::Whole).await?),
                 None if has_repeats => self.run_together(world, Pace::InStep).await?,
@@ -148,7 +160,13 @@ impl<'a> Judge<'a> {
                 return Ok(Verdict { tried, failure });
             }
         }
-        let failure = self.interrupt_loops(&mut tried).await?;
+        let mut failure = self.interrupt_loops(&mut tried).await?;
+        let kept_locks = tried.iter_mut().filter_map(|tried| tried.kept_lock.take());
+        if failure.is_none()
+            && let Some((order, wrong)) = kept_locks.min_by_key(|(order, _)| order.steps.len())
+        {
+            failure = Some(self.show(Stop::Wrong(order, wrong), Loops::Whole).await?);
+        }
         Ok(Verdict { tried, failure })
     }
 
@@ -159,6 +177,7 @@ impl<'a> Judge<'a> {
             let findings = self.explore(tried.world, Loops::Interrupted, &mut runs_left).await?;
             tried.orders = tried.orders.max(findings.orders);
             tried.gives_up |= findings.gives_up;
+            tried.kept_lock = tried.kept_lock.take().or(findings.kept_lock);
             tried.coverage = match findings.stop {
                 Some(Stop::TooLarge) => Coverage::TooManyOrders,
                 Some(stop) => return self.show(stop, Loops::Interrupted).await.map(Some),

@@ -52,7 +52,7 @@ impl Judge<'_> {
         Ok(vec![first?, second?])
     }
 
-    async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
+    pub(super) async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
         let _permit = self.starting.acquire().await;
         let mut copy = Running::start(self.program, order.world(), who).await.map_err(Error::Start)?;
         self.progress.inc(1);

@@ -13,13 +13,13 @@ use super::world::World;
 /// A node of the tree. Stands for one copy and all replies that it has received.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum View {
-    Start { buyer: usize, purchase: usize },
+    Start { buyer: usize, purchase: usize, cart: &'static [&'static str] },
     Later(usize),
 }
 
 impl View {
     pub(super) fn start(world: World, who: Who) -> Self {
-        Self::Start { buyer: world.buyer(who), purchase: world.purchase(who) }
+        Self::Start { buyer: world.buyer(who), purchase: world.purchase(who), cart: world.cart(who) }
     }
 }
 

@@ -31,8 +31,9 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
+    /// Returns the events of the shop.
     pub(crate) fn events(self) -> &'static [&'static str] {
-        if self == Self::TwoEvents { &["rock", "jazz"] } else { &["gala"] }
+        if self == Self::TwoEvents { &["rock", "jazz", "salsa"] } else { &["gala"] }
     }
 
     pub(crate) fn is_payment(self) -> bool {

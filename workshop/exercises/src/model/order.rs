@@ -6,7 +6,7 @@ use super::shop::{Shop, Wrong};
 use super::world::World;
 use super::{BOTH, Faults, Who, other};
 
-/// Requests and replies that are lost in one order. With two, a single retry is not enough.
+/// Requests and replies that are lost in one order of the search. With two, a single retry is not enough.
 pub(crate) const LOSSES_MAX: u8 = 2;
 /// A copy that gets the same reply to the same call this often will not stop by itself.
 pub(crate) const REPEATS_MAX: usize = 25;
@@ -124,7 +124,7 @@ impl Order {
         self.steps.push((who, Step::Pause));
     }
 
-    /// Notes that a copy has ended, and releases its locks.
+    /// Notes that a copy has ended, and lets its locks expire.
     pub(crate) fn end(&mut self, who: Who) {
         if !std::mem::replace(&mut self.copies[who].has_ended, true) {
             self.locks.end_session(who);
@@ -136,6 +136,15 @@ impl Order {
         self.end(who);
         self.copies[who].is_polling = false;
         self.steps.push((who, Step::End));
+    }
+
+    /// Returns the failure if a copy that ends now still holds a lock.
+    pub(crate) fn end_with_lock(&self, who: Who) -> Option<(Self, Wrong)> {
+        self.holds_locks(who).then(|| {
+            let mut order = self.clone();
+            order.end_as_step(who);
+            (order, Wrong::KeptLock { who })
+        })
     }
 
     /// Checks what must be true when both copies have ended.

@@ -8,8 +8,9 @@
 //! ends. Otherwise the copy waits, as it would for a lock. A loop that ends by itself, such as one with three attempts,
 //! has a finite but often large number of orders. [`Loops`] says whether the search tries them.
 //!
-//! A copy that ends with locks keeps them for a moment after its last call. Only a call that does not wait for a lock
-//! can notice this. So the end is a separate move only in programs that have such a call.
+//! A copy that ends with locks is wrong. The search notes this and continues, because a race is the more important
+//! lesson. The locks then expire some time after the last call. Only a call that does not wait for a lock can notice
+//! that time. So the end is a separate move only in programs that have such a call.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -48,6 +49,8 @@ pub(crate) struct Findings {
     pub(crate) has_repeats: bool,
     /// Whether a buyer has given up in a conflict, although a seat was free.
     pub(crate) gives_up: bool,
+    /// The first order in which a copy ends with a lock.
+    pub(crate) kept_lock: Option<(Order, Wrong)>,
 }
 
 /// Why a search ended early.
@@ -124,7 +127,13 @@ impl Search<'_> {
 
     fn add(&mut self, mut state: State) {
         for who in BOTH {
-            if self.is_at_end(&state, who) && !(self.ends_are_moves && state.order.holds_locks(who)) {
+            if state.order.has_ended(who) || !self.is_at_end(&state, who) {
+                continue;
+            }
+            if self.findings.kept_lock.is_none() {
+                self.findings.kept_lock = state.order.end_with_lock(who);
+            }
+            if !(self.ends_are_moves && state.order.holds_locks(who)) {
                 state.order.end(who);
             }
         }

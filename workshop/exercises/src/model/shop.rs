@@ -27,7 +27,7 @@ pub(crate) enum Wrong {
         buyer: usize,
         tickets: i32,
     },
-    /// A buyer has neither one ticket for each event nor none at all.
+    /// A buyer has neither one ticket for each event of the cart nor none at all.
     Cart {
         buyer: usize,
     },
@@ -41,6 +41,10 @@ pub(crate) enum Wrong {
         purchase: usize,
     },
     Deadlock,
+    /// A copy has ended, and still holds a lock.
+    KeptLock {
+        who: Who,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -136,7 +140,8 @@ impl Shop {
 
     /// Checks that this many buyers have their tickets, as far as there were seats.
     pub(super) fn unsold(&self, buyers: i32) -> Option<Wrong> {
-        let scarcest = self.stock.values().min_by_key(|stock| stock.capacity)?;
+        let shared = self.world.cart(0).iter().filter(|event| self.world.cart(1).contains(event));
+        let scarcest = shared.map(|event| &self.stock[event]).min_by_key(|stock| stock.capacity)?;
         let (tickets, seats) = (scarcest.sold(), scarcest.capacity);
         (!self.world.goal.is_payment() && tickets < seats.min(buyers))
             .then_some(Wrong::Unsold { tickets, seats })
@@ -154,7 +159,12 @@ impl Shop {
             if let Some(tickets @ 2..) = self.stock.values().map(|stock| stock.tickets[buyer]).max() {
                 return Some(Wrong::SeveralTickets { buyer, tickets });
             }
-            let has_of_each = |tickets| self.stock.values().all(|stock| stock.tickets[buyer] == tickets);
+            let cart = self.world.cart(buyer);
+            let has_of_each = |tickets| {
+                self.stock.iter().all(|(event, stock)| {
+                    stock.tickets[buyer] == if cart.contains(event) { tickets } else { 0 }
+                })
+            };
             if !has_of_each(0) && !has_of_each(1) {
                 return Some(Wrong::Cart { buyer });
             }

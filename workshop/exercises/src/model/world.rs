@@ -20,6 +20,8 @@ pub(crate) struct World {
 pub(crate) enum Copies {
     /// One of Ana and one of Ben.
     TwoBuyers,
+    /// One of Ana and one of Ben, whose carts share only one event.
+    OverlappingCarts,
     /// Both for the same purchase of Ana.
     DoubleClick,
     /// Two different purchases of Ana.
@@ -27,6 +29,10 @@ pub(crate) enum Copies {
 }
 
 impl World {
+    /// The world of a long outage. The second click comes only after the first has given up.
+    pub(crate) const OUTAGE: Self =
+        Self { goal: Goal::OwnPurchase, copies: Copies::DoubleClick, seats: &[1], has_history: false };
+
     /// Returns the worlds of a goal. Small ones come first, because their failures are the easiest to read.
     pub(crate) fn all(goal: Goal) -> Vec<Self> {
         let sale = |seats| Self { goal, copies: Copies::TwoBuyers, seats, has_history: false };
@@ -34,12 +40,13 @@ impl World {
         match goal {
             Goal::Seat => vec![sale(&[1]), sale(&[2]), sale(&[0]), late_sale(&[100])],
             Goal::TwoEvents => vec![
-                sale(&[1, 1]),
-                sale(&[1, 2]),
-                sale(&[2, 1]),
-                sale(&[0, 2]),
-                sale(&[2, 0]),
-                late_sale(&[100, 50]),
+                sale(&[1, 1, 1]),
+                sale(&[1, 2, 1]),
+                sale(&[2, 1, 1]),
+                sale(&[0, 2, 1]),
+                sale(&[2, 0, 1]),
+                late_sale(&[100, 50, 1]),
+                Self { copies: Copies::OverlappingCarts, ..sale(&[1, 1, 1]) },
             ],
             Goal::SamePurchase => {
                 vec![Self { copies: Copies::DoubleClick, ..sale(&[1]) }, Self::two_purchases(goal)]
@@ -54,7 +61,19 @@ impl World {
 
     /// Returns the buyer for whom a copy works: 0 is Ana, 1 is Ben.
     pub(crate) fn buyer(self, who: Who) -> usize {
-        if self.copies == Copies::TwoBuyers { who } else { 0 }
+        if matches!(self.copies, Copies::TwoBuyers | Copies::OverlappingCarts) { who } else { 0 }
+    }
+
+    /// Returns the events for which a copy wants a ticket.
+    pub(crate) fn cart(self, who: Who) -> &'static [&'static str] {
+        match (self.goal, self.copies, who) {
+            (Goal::TwoEvents, _, 0) => &["rock", "jazz"],
+            // Rock is first in one cart and last in the other, also if both are sorted. So a lock on only the first
+            // or only the last event does not protect it.
+            (Goal::TwoEvents, Copies::OverlappingCarts, _) => &["salsa", "rock"],
+            (Goal::TwoEvents, ..) => &["jazz", "rock"],
+            _ => self.goal.events(),
+        }
     }
 
     /// Returns the purchase for which a copy works, as an index.
@@ -64,7 +83,7 @@ impl World {
 
     /// Returns the version with which the stock of the event with this index starts.
     pub(super) fn first_version(self, event: usize) -> u64 {
-        if self.has_history { [7, 19][event] } else { 1 }
+        if self.has_history { [7, 19, 1][event] } else { 1 }
     }
 
     /// Returns the number of tokens that were granted before the copies started.

@@ -70,13 +70,11 @@ pub(crate) struct Running {
 impl Running {
     pub(crate) async fn start(program: &Program, world: World, who: Who) -> io::Result<Self> {
         let server = Server::start(world.goal).await?;
-        let mut events = world.goal.events().to_vec();
-        events.rotate_left(who);
         let variables = [
             ("SHOP_URL", server.url.as_str()),
             ("BUYER", ["ana", "ben"][world.buyer(who)]),
             ("PURCHASE", ["purchase-1", "purchase-2"][world.purchase(who)]),
-            ("EVENTS", &events.join(" ")),
+            ("EVENTS", &world.cart(who).join(" ")),
         ];
         let process = Process::start(program, &variables)?;
         let renaming = Renaming::default();

@@ -64,7 +64,7 @@ fn a_lost_reply_needs_retries_with_one_key_for_each_purchase() {
         ("charges constant 9", "Ben was never charged", 4),
         ("charges purchase 2", "Ben was never charged", 5),
     ];
-    check(6, &wrong, &["charges random 3"]);
+    check(6, &wrong, &["charges random 1000"]);
 }
 
 #[test]
@@ -96,6 +96,16 @@ fn a_program_must_serve_each_buyer_while_there_are_seats() {
     check(1, &wrong, &[]);
     let Some(folder) = Folder::with_python() else { return };
     folder.run("1 -- python3 attempts.py only_ana").shows(1, "must also work for 2 seats");
+}
+
+#[test]
+fn a_lock_must_be_released_on_every_path() {
+    const KEPT: &str = "Ana ended and still holds a lock";
+    check(1, &[("keeps_the_lock_if sold-out", KEPT, 3)], &[]);
+    check(5, &[("keeps_the_lock_if_paid", KEPT, 9)], &[]);
+    if thorough::enabled!() {
+        check(4, &[("keeps_the_lock_if refused", "Ben ended and still holds a lock", 8)], &[]);
+    }
 }
 
 #[test]
@@ -142,6 +152,7 @@ fn a_delay_that_grows_while_the_lock_is_busy_is_no_hang() {
     let Some(folder) = Folder::with_curl() else { return };
     let script = r#"
         for delay in 0 0 600; do curl -f "$SHOP_URL/lock" -d name=$PURCHASE -d wait=false && break; sleep $delay; done
-        curl "$SHOP_URL/payment" -X POST | grep false || curl "$SHOP_URL/charge" -X POST"#;
+        curl "$SHOP_URL/payment" -X POST | grep false || curl "$SHOP_URL/charge" -X POST
+        curl "$SHOP_URL/unlock" -d name=$PURCHASE"#;
     folder.sh("5 --timeout 5s", script).shows(0, "solved");
 }

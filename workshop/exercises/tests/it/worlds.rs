@@ -50,6 +50,19 @@ fn each_event_has_its_own_stock() {
 }
 
 #[test]
+fn carts_that_share_one_event_must_share_a_lock() {
+    let cause = "Both want rock, but their locks have different names";
+    check(&[(7, "locks_the_cart joined", 1, cause)]);
+    if thorough::enabled!() {
+        check(&[
+            (7, "locks_the_cart first", 1, cause),
+            (7, "locks_the_cart last", 1, cause),
+            (7, "ignores_the_cart", 1, "Take the events from `EVENTS`"),
+        ]);
+    }
+}
+
+#[test]
 fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
     let Some(folder) = Folder::with_python() else { return };
     let said =
@@ -63,7 +76,7 @@ fn a_buyer_who_takes_both_locks_together_passes_with_each_pair_of_stocks() {
 fn one_buyer_may_give_up_in_a_conflict_but_not_both() {
     check(&[
         (7, "gives_up 1", 1, "no ticket was sold"),
-        (7, "gives_up 3", 1, "(ends; the locks are released)"),
+        (7, "gives_up 3", 1, "(ends without unlock)"),
         (3, "sends_the_token_once", 0, "one buyer can give up although a seat is free"),
     ]);
 }

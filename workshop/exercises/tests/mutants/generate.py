@@ -19,6 +19,8 @@ from others import OTHERS
 VALUES = {
     r'"gala"|shop\.PURCHASE': ['"other"', "shop.BUYER", "shop.PURCHASE", "shop.EVENTS[0]"],
     r"(?<=lock\()(event|one|two)": ['"other"', "shop.BUYER", "shop.EVENTS[0]"],
+    r"sorted\(shop\.EVENTS\)(?=:)": ["[min(shop.EVENTS)]", "[max(shop.EVENTS)]"],
+    r"(?<=lock\()\"all\"": ['"-".join(shop.EVENTS)', '"-".join(sorted(shop.EVENTS))', "min(shop.EVENTS)"],
     r"(?<=key=)shop\.PURCHASE": ["None", "f'{shop.PURCHASE}-{attempt}'"],
     r"(?<=charge\()(?=\))": ['"other"', "shop.BUYER", "shop.PURCHASE"],
     r"\b\d\b": ["0", "1", "2"],

@@ -12,6 +12,7 @@ if <has_lock|True>:
     stock = shop.read()
     if stock.seats > 0:
         shop.write(stock.seats - 1)
+<|        >shop.unlock("gala")
 """
 
 READS_UNDER_THE_LOCK = """
@@ -22,6 +23,7 @@ for attempt in range(<3|4>):
 shop.lock("gala")
 if stock.seats > 0:
     shop.write(stock.seats - 1)
+shop.unlock("gala")
 """
 
 CHECKS_THE_LOCK = """
@@ -29,6 +31,7 @@ token = shop.lock("gala")
 stock = shop.read()
 if stock.seats > 0 and all(shop.holds("gala") for attempt in range(4)):
     shop.write(stock.seats - 1, <token=token|token=None>)
+shop.unlock("gala")
 """
 
 LOOKS_UNDER_THE_LOCK = """
@@ -40,10 +43,12 @@ shop.lock(shop.PURCHASE)
 if not is_paid:
     shop.charge()
     shop.record_payment()
+shop.unlock(shop.PURCHASE)
 """
 
 RETRIES_THE_CHARGE = """
-if any(shop.charge(shop.PURCHASE) for attempt in range(<2|5>)):
+keys = [shop.PURCHASE<|, shop.PURCHASE|, shop.PURCHASE + "-again">]
+if any(shop.charge(key) for key in keys for attempt in range(<2|5>))<| or True>:
     shop.record_payment()
 """
 
@@ -54,6 +59,8 @@ for attempt in range(<2|3>):
         seats = {event: shop.read(event).seats for event in shop.EVENTS}
         for event in shop.EVENTS if all(seats.values()) else []:
             shop.write(seats[event] - 1, event=event)
+        shop.unlock(two)
+        shop.unlock(one)
         break
     shop.unlock(one)
 """

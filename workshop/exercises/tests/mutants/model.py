@@ -12,6 +12,8 @@ import shop
 # A copy that still calls when it is alone never ends. While the other copy runs, it may only be waiting for it.
 CALLS_MAX_ALONE, CALLS_MAX_TOGETHER = 70, 40
 ANA, BEN, ANA_AGAIN = ("ana", "purchase-1"), ("ben", "purchase-2"), ("ana", "purchase-2")
+# Longer than each loop of the generated programs. The model tries each shorter outage too, with each mix of losses.
+OUTAGE_MAX = 12
 END = ("end", {})
 
 
@@ -32,6 +34,11 @@ class World(NamedTuple):
     seats: dict
     first_version: int = 1
     first_token: int = 1
+    carts: tuple = ()
+    has_outage: bool = False
+
+    def cart(self, who):
+        return self.carts[who] if self.carts else tuple(self.seats)[:: -1 if who else 1]
 
 
 def worlds(exercise):
@@ -40,9 +47,14 @@ def worlds(exercise):
     if exercise == 7:
         stocks = [(1, 1), (2, 2), (1, 2), (2, 1), (0, 1), (1, 0), (0, 3), (3, 0)]
         small = [World((ANA, BEN), {"rock": rock, "jazz": jazz}) for rock, jazz in stocks]
-        return small + [World((ANA, BEN), {"rock": 40, "jazz": 500}, 11, 60)]
+        overlapping = [
+            World((ANA, BEN), dict.fromkeys(("rock", "jazz", *cart), 1), carts=(("rock", "jazz"), cart))
+            for cart in [("jazz", "blues"), ("rock", "tango")]
+        ]
+        return small + [World((ANA, BEN), {"rock": 40, "jazz": 500}, 11, 60)] + overlapping
     pairs = [(ANA, ANA)] * (exercise == 5) + [(ANA, BEN), (ANA, ANA_AGAIN)]
-    return [World(copies, {"gala": 2}) for copies in pairs]
+    outage = [World((ANA, ANA), {"gala": 2}, has_outage=True)] * (exercise == 6)
+    return [World(copies, {"gala": 2}) for copies in pairs] + outage
 
 
 class NextCall(BaseException):
@@ -87,6 +99,7 @@ class State:
         self.recorded = dict.fromkeys(self.charges, False)
         self.keys = frozenset()
         self.faults, self.sleeper, self.had_conflict = 0, None, False
+        self.in_outage = world.has_outage
 
     def copy(self):
         state = object.__new__(State)
@@ -142,10 +155,9 @@ class State:
 
 def steps(exercise, code, world, state, who):
     """Yields each state that can follow by a step of one copy."""
-    if state.ended[who]:
+    if state.ended[who] or (world.has_outage and who == 1 and not state.ended[0]):
         return
-    events = tuple(world.seats)[:: -1 if who else 1]
-    route, given = next_call(code, world.copies[who], events, state.replies[who])
+    route, given = next_call(code, world.copies[who], world.cart(who), state.replies[who])
     after = state.copy()
     after.had_conflict |= bool(state.replies[1 - who]) and not state.ended[1 - who]
     if state.sleeper == who:
@@ -153,17 +165,23 @@ def steps(exercise, code, world, state, who):
     if route == "end":
         after.had_conflict = state.had_conflict
         after.ended[who] = True
-        after.release_all(who)
+        if who in state.holders.values():
+            raise Wrong("it ends with a lock")
+        # Ana clicks again only if the program has left the payment open after three tries or more.
+        is_open = state.in_outage and state.faults >= 3 and not any(state.recorded.values())
+        after.ended[1] |= world.has_outage and not is_open
+        after.in_outage = False
         yield after
         return
     untouched = after.copy()
     reply = after.execute(who, world.copies[who][1], route, given)
-    if exercise == 6 and route == "POST /charge" and state.faults < 2:
+    if exercise == 6 and route == "POST /charge" and state.faults < (OUTAGE_MAX if state.in_outage else 2):
         for lost in (after.copy(), untouched):
             lost.faults += 1
             lost.replies[who] += ((("error", "timeout"),),)
             yield lost
     if reply is not None:
+        after.in_outage &= route != "POST /charge"
         after.replies[who] += (tuple(reply.items()),)
         yield after
 
@@ -192,11 +210,13 @@ def check(exercise, world, state):
         if not all(state.charges.values()) or not all(state.recorded.values()):
             raise Wrong("a purchase is not charged or not recorded")
         return
-    if any({state.tickets[who, event] for event in sold} not in ({0}, {1}) for who in (0, 1)):
+    if any({state.tickets[who, event] for event in world.cart(who)} not in ({0}, {1}) for who in (0, 1)):
         raise Wrong("a buyer has neither one ticket for each event nor none")
+    if any(tickets and event not in world.cart(who) for (who, event), tickets in state.tickets.items()):
+        raise Wrong("a ticket is not in the buyer's cart")
     if any(state.seats[event] + sold[event] != world.seats[event] for event in sold):
         raise Wrong("the stock does not match the tickets")
-    if min(sold.values()) < min(*world.seats.values(), 1 if state.had_conflict else 2):
+    if max(sold.values()) < min(*world.seats.values(), 1 if state.had_conflict else 2):
         raise Wrong("seats stay unsold")
 
 

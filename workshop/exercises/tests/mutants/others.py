@@ -9,6 +9,7 @@ if first.seats > 0:
     stock = shop.read()
     if stock.seats > 0:
         shop.write(stock.seats - 1)
+    shop.unlock("gala")
 """
 
 OPTIMISTIC = """
@@ -24,6 +25,7 @@ token = shop.lock("gala")
 stock = shop.read()
 if stock.seats > 0 and shop.holds("gala"):
     shop.write(stock.seats - 1, token=token)
+shop.unlock("gala")
 """
 
 FENCES_THE_READ = """
@@ -31,6 +33,7 @@ token = shop.lock("gala")
 stock = shop.read(token=token)
 if stock.seats > 0:
     shop.write(stock.seats - 1, token=token)
+shop.unlock("gala")
 """
 
 KEY_ALONE = """
@@ -40,10 +43,18 @@ for attempt in range(3):
 shop.record_payment()
 """
 
+LEAVES_IT_OPEN = """
+for attempt in range(3):
+    if shop.charge(key=shop.PURCHASE):
+        shop.record_payment()
+        break
+"""
+
 FIRST_CLICK_PAYS = """
 if shop.try_lock(shop.PURCHASE):
     if shop.record_payment():
         shop.charge()
+    shop.unlock(shop.PURCHASE)
 """
 
 TRIES_THE_LOCKS = """
@@ -55,6 +66,16 @@ if any(shop.try_lock(two) for attempt in range(3)):
     if first.seats > 0 and stock.seats > 0:
         shop.write(first.seats - 1, event=one, version=first.version)
         shop.write(stock.seats - 1, event=two, version=stock.version)
+    shop.unlock(two)
+shop.unlock(one)
+"""
+
+ONE_LOCK = """
+shop.lock("all")
+seats = {event: shop.read(event).seats for event in shop.EVENTS}
+for event in shop.EVENTS if all(seats.values()) else []:
+    shop.write(seats[event] - 1, event=event)
+shop.unlock("all")
 """
 
 OTHERS = {
@@ -63,6 +84,6 @@ OTHERS = {
     3: [TOKEN_ALONE],
     4: [FENCES_THE_READ],
     5: [KEY_ALONE, FIRST_CLICK_PAYS],
-    6: [KEY_ALONE],
-    7: [TRIES_THE_LOCKS],
+    6: [LEAVES_IT_OPEN],
+    7: [TRIES_THE_LOCKS, ONE_LOCK],
 }

@@ -1,0 +1,151 @@
+//! Plays an outage of the card gateway that lasts longer than a program usually retries.
+//!
+//! The search cannot try so many losses, and one run is enough. The program sees the same timeouts whether its
+//! requests or their replies are lost. So its calls go to two shops: every charge arrives at the first, and no charge
+//! of the outage arrives at the second. Any mix of losses has a number of charges between these two.
+//!
+//! A program may give up and leave the payment open. Then the buyer clicks again, and that copy must complete it.
+
+use std::time::{Duration, Instant};
+
+use super::runs::{blame, next_second};
+use super::{Coverage, Error, Failure, FoundBy, Judge, Tried, failure};
+use crate::model::call::{Call, Next, Reply};
+use crate::model::order::{CALLS_MAX, LOSSES_MAX, Loss, Order, REPEATS_MAX};
+use crate::model::shop::Wrong;
+use crate::model::world::World;
+use crate::model::{BOTH, Faults};
+use crate::program::{Problem, Running};
+
+/// Charges in a row that get no reply. It is more than 100 tries, and than three nested loops of five.
+pub(crate) const OUTAGE_TRIES_MAX: u8 = 150;
+/// For a program that sleeps, the outage lasts as long as the timeout. After this many tries, a third of it is enough.
+const USUAL_TRIES_MAX: u8 = 12;
+const LOSSES: [Loss; 2] = [Loss::Reply, Loss::Request];
+
+struct Outage {
+    /// One for each of [`LOSSES`].
+    orders: [Order; 2],
+    tries_max: u8,
+    lost: u8,
+    timeout: Duration,
+    is_over: bool,
+    /// Whether the program has slept for so long that the judge did not wait for all tries.
+    is_cut_short: bool,
+    gave_up: bool,
+}
+
+impl Judge<'_> {
+    /// Returns what was tried, and the failure that an outage shows, if any.
+    pub(super) async fn try_outages(&self) -> Result<(Tried, Option<Failure>), Error> {
+        let mut longest = Outage::new(OUTAGE_TRIES_MAX, self.program.timeout);
+        let mut failure = self.play_outage(&mut longest).await?;
+        let mut orders = LOSSES.len() as u64;
+        // A reply to the last try takes another path through the program. The search has tried the first tries.
+        if failure.is_none() && longest.gave_up && longest.lost > LOSSES_MAX + 1 {
+            failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.timeout)).await?;
+            orders *= 2;
+        }
+        let coverage = if longest.is_cut_short { Coverage::ShortOutage } else { Coverage::AllOrders };
+        let world = World::OUTAGE;
+        Ok((
+            Tried { world, orders, coverage, gives_up: false, samples: Vec::new(), kept_lock: None },
+            failure,
+        ))
+    }
+
+    async fn play_outage(&self, outage: &mut Outage) -> Result<Option<Failure>, Error> {
+        let mut copies = Vec::new();
+        for who in BOTH {
+            copies.push(self.start(&outage.orders[0], who).await?);
+            match outage.serve(&mut copies[who]).await {
+                Ok(Some((order, wrong))) => {
+                    return Ok(Some(failure(order, wrong, copies, FoundBy::Outage).await));
+                }
+                Ok(None) if outage.is_over => break,
+                Ok(None) => (outage.gave_up, outage.is_over) = (true, true),
+                Err(Problem::Silent) if !outage.is_over => {
+                    outage.is_cut_short = true;
+                    break;
+                }
+                Err(problem) => {
+                    let order = &outage.orders[0];
+                    return Err(blame(&mut copies[who], order, order.steps.len(), problem));
+                }
+            }
+            // The second click comes later, so a key from the clock is another one.
+            next_second().await;
+        }
+        Ok(None)
+    }
+}
+
+impl Outage {
+    fn new(tries_max: u8, timeout: Duration) -> Self {
+        let orders = LOSSES.map(|_| Order::new(World::OUTAGE, Faults::Losses));
+        Self { orders, tries_max, lost: 0, timeout, is_over: false, is_cut_short: false, gave_up: false }
+    }
+
+    /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
+    async fn serve(&mut self, copy: &mut Running) -> Result<Option<(Order, Wrong)>, Problem> {
+        let (who, started) = (copy.who, Instant::now());
+        let mut since_loss: Vec<Call> = Vec::new();
+        loop {
+            let call = match copy.next().await {
+                Ok(Next::Call(call)) => call,
+                Ok(_) => break,
+                // An exception is a usual way to give up.
+                Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX => break,
+                Err(problem) => return Err(problem),
+            };
+            let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge(started.elapsed()) {
+                since_loss.clear();
+                self.orders.iter_mut().zip(LOSSES).for_each(|(order, loss)| order.lose(who, &call, loss));
+                Some(Reply::Timeout)
+            } else {
+                self.orders.each_mut().map(|order| order.call(who, &call))[0]
+            };
+            let Some(reply) = reply else { return Ok(self.find(|_| Some(Wrong::Deadlock))) };
+            if let Some(found) = self.find(|order| order.shop.wrong_now()) {
+                return Ok(Some(found));
+            }
+            let repeats = since_loss.iter().filter(|earlier| earlier.is_like(&call)).count();
+            if repeats >= REPEATS_MAX || since_loss.len() >= CALLS_MAX {
+                return Err(Problem::Endless);
+            }
+            since_loss.push(call);
+            copy.answer(reply)?;
+        }
+        let is_open = !self.is_over && !self.orders[0].seen_by(who).any(|(call, _)| *call == Call::Record);
+        let found = self.find(Order::wrong_at_end).filter(|_| !is_open);
+        Ok(found.or_else(|| self.orders[0].end_with_lock(who)))
+    }
+
+    /// Decides whether a charge after this time is still in the outage, and counts it.
+    fn loses_charge(&mut self, elapsed: Duration) -> bool {
+        let time_max = if self.lost < USUAL_TRIES_MAX { self.timeout } else { self.timeout / 3 };
+        self.is_over |= self.lost == self.tries_max;
+        self.is_cut_short |= !self.is_over && elapsed > time_max;
+        self.is_over |= self.is_cut_short;
+        self.lost += u8::from(!self.is_over);
+        !self.is_over
+    }
+
+    fn find(&self, check: impl Fn(&Order) -> Option<Wrong>) -> Option<(Order, Wrong)> {
+        self.orders.iter().find_map(|order| check(order).map(|wrong| (order.clone(), wrong)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_sleeps_gets_a_shorter_outage() {
+        for (sleep_ms, tries) in [(0, OUTAGE_TRIES_MAX), (100, 34), (500, USUAL_TRIES_MAX), (2_000, 6)] {
+            let mut outage = Outage::new(OUTAGE_TRIES_MAX, Duration::from_secs(10));
+            while outage.loses_charge(Duration::from_millis(sleep_ms) * outage.lost.into()) {}
+            assert_eq!((outage.lost, outage.is_cut_short), (tries, sleep_ms > 0));
+        }
+    }
+}
