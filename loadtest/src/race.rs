@@ -75,8 +75,8 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     let certificates = env::vars_os().filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR");
     let mut command = Command::new(env::current_exe()?);
     command.env_clear().envs(certificates).envs(variables::of(args)?);
-    // The logins of all buyers can take long, because hashing a password is slow.
-    command.args(["run", "--quiet", "--together-limit=2m"]);
+    // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of 10,000 answers.
+    command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);
     command.args(args.insecure.then_some("--insecure-skip-tls-verify")).arg("--").arg(script);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     Ok(command)

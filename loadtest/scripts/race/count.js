@@ -55,7 +55,7 @@ function numberIn(text, source) {
   const lines = text.replace(/\(.*?\)/g, '').split(/[\r\n]/).filter((line) => /\b\d/.test(line));
   const fields = leavesOf(json).filter(([, value]) => /^-?[\d.]+$/.test(String(value)));
   const numbers = json === undefined ? lines : fields.map(([, value]) => String(value));
-  const whole = numbers.length === 1 && numbers[0].match(/^[\s|│"]*(-?\d{1,15})[\s|│"]*$/);
+  const whole = numbers.length === 1 && numbers[0].match(/^[\s|│"]*(-?\d{1,15})(?:\.0)?[\s|│"]*$/);
   if (whole) return Number(whole[1]);
   const problem = `${source} must be one whole number${numbers.length === 1 ? '' : `, but has ${amount(numbers.length, 'number')}`}`;
   const choices = Array.isArray(json) ? ['#length'] : fields.map(([path]) => `#${path.slice(1)}`);

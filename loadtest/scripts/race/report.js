@@ -9,6 +9,8 @@ import { judge } from './verdict.js';
  * @typedef {import('./verdict.js').Verdict} Verdict
  */
 
+/** @type {Reading['kind'][]} */
+const KINDS = ['sale', 'second ticket', 'same ticket', 'unclear repeat', 'refusal', 'retried', 'unknown'];
 const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
 
@@ -39,7 +41,7 @@ export function report(data, shop) {
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
 function table({ readings, count }) {
   const lines = [row('answers', 'counted as', 'example')];
-  for (const kind of new Set(readings.map((answer) => answer.kind))) {
+  for (const kind of KINDS) {
     const answers = ofKind(readings, kind);
     const shapes = [...new Set(answers.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
     for (const shape of shapes) {
@@ -53,7 +55,7 @@ function table({ readings, count }) {
     const more = answers.filter(({ shape }) => !shapes.includes(shape)).length;
     if (more) lines.push(row(more, kind, '(other shapes)'));
   }
-  return lines;
+  return readings.length ? lines : [];
 }
 
 /** @param {number | string} answers @param {string} kind @param {string} text */
@@ -89,7 +91,7 @@ function aboutRun({ meetings, count, readings, least, doubt }) {
     count && `The count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) && 'Warning: some buyers were too slow to join the rush.',
     !doubt && readings.every(({ step, kind }) => step !== 'rush' || kind === 'refusal') &&
-      'Warning: the shop refused the whole rush, so this run could not find a race in it.',
+      'Warning: the rush bought nothing, so this run could not find its race.',
     count && sales > least && `Warning: ${sales} answers look like sales. That is fine if the shop queues its orders. ` +
       'If it does not, count the rows of the tickets: a race can falsify a counter.',
   ];

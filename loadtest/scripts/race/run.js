@@ -77,7 +77,7 @@ function repeatPurchases(shop, start) {
     const answers = withRetries(copies, send);
     // Also after a double click: the shop may have refused one copy only because the other one was in progress.
     const successes = answers.filter((answer) => answer.stated !== 'refusal' && !isLost(answer));
-    if (successes.length === 1) answers.push(...withRetries(send('repeat'), send));
+    if (successes[0]?.form !== successes[1]?.form) answers.push(...withRetries(send('repeat'), send));
     if (successes.length > 0) start.repeater ??= { number: buyer.number, seat: buyer.seat, key: buyer.key };
     start.answers.push(...answers);
 

@@ -18,7 +18,7 @@ export function readShapes(answers) {
   const firsts = successes.filter(({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number);
   // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the last answer.
   const sale = onlyShape(firsts) ?? others.find(({ stated }) => stated) ??
-    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest'));
+    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(others);
   // A 5xx is no example: the shop may have saved the ticket before its error.
   const mayRefuse = last && !isLost(last) && last.stated !== 'sale';
   const refusal = mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;

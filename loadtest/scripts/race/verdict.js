@@ -42,7 +42,8 @@ export function judge(data, shop) {
     doubt ??= 'No two purchases overlapped. If an earlier step takes the seat, give it the tag `together`.';
   }
   const early = readings.filter(({ step }) => step === 'first' || step === 'repeat');
-  const wasRepeated = early.some(({ buyer, kind }, at) => kind !== 'refusal' && early[at + 1]?.buyer.number === buyer.number);
+  const copiesOf = (/** @type {Reading} */ { buyer }) => early.filter((other) => other.buyer.number === buyer.number).length;
+  const wasRepeated = early.some((answer) => answer.kind !== 'refusal' && copiesOf(answer) > 1);
   if (TWICE > 0 && !wasRepeated) doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);

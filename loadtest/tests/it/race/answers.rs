@@ -33,7 +33,7 @@ async fn race(
 
 #[tokio::test]
 async fn a_sale_is_told_from_a_similar_refusal() {
-    let shops: [Answers; 8] = [
+    let shops: [Answers; 9] = [
         (201, r#"{"id": #, "status": "confirmed"}"#, None, r#"{"id": #, "status": "rejected"}"#),
         (200, r#"{"data": {"ticket": {"id": #}}}"#, None, r#"{"data": {"ticket": null}}"#),
         (200, r#"{"code": 0, "data": #}"#, None, r#"{"code": 500, "data": null}"#),
@@ -41,6 +41,7 @@ async fn a_sale_is_told_from_a_similar_refusal() {
         (200, r#"{"ok": true, "trace": "t#"}"#, None, r#"{"ok": false, "trace": "t#"}"#),
         (200, "订单#成功", None, "订单#失败"),
         (200, "Thanks! Order <b>#</b>", None, "Sorry"),
+        (200, r#"{"data": {"buy": "ja"}}"#, None, r#"{"data": null, "errors": [{"message": "voll"}]}"#),
         (200, "It is yours", None, "It is already booked"),
     ];
     for_each_at_once(shops, async |answers| {
@@ -54,6 +55,7 @@ async fn a_sale_is_told_from_a_similar_refusal() {
     .await;
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn a_third_shape_is_unknown_until_its_flag_is_pasted() {
     let answers = (200, "Ticket # booked.", Some("Ticket # booked. Nothing left."), "No seats left.");

@@ -16,11 +16,12 @@ fn printing(format: &str, after: &str) -> String {
     format!("if [ -e called ]; then printf '{format}' {after}; else touch called; printf '{format}' 7; fi")
 }
 
+#[thorough::only]
 #[tokio::test]
 async fn the_number_of_a_command_decides() {
     let cases = [
         (r" count \n-------\n %5d\n(1 row)\n\n", "9", 1, "sold 2 tickets for 1 seat"),
-        (r"%d\r\n", "8", 0, "7 before the run, and 8 after it"),
+        (r"%d.0\r\n", "8", 0, "7 before the run, and 8 after it"),
         (r"| count(1) |\n+---+\n| %d |\n", "7", 2, "rose by only 0"),
         (r#"[{"count":%d}]"#, "6", 2, "went down"),
         ("%d", "8; exit 1", 2, "the command has failed"),

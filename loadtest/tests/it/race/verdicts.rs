@@ -118,6 +118,12 @@ async fn a_generated_shop_gets_a_true_verdict() {
         if loses_copies && traits.stock != Stock::Correct {
             traits.stock = Stock::Race;
         }
+        // A limit that docs/race.md states: the id of a request looks like that of a ticket if only sales have it.
+        let refuses_without_json =
+            matches!(traits.refusal, Refusal::Page | Refusal::Redirect | Refusal::Sentence);
+        if refuses_without_json && traits.keys == Keys::ChecksStockFirst {
+            traits.noise = None;
+        }
         let (status, text) = race(traits, false).await;
         let answers_all = matches!(traits.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
         let has_ids = !matches!(traits.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
