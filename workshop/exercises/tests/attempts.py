@@ -150,6 +150,12 @@ def charges_in_rounds(key, tries, rounds, then="stops"):
         raise TimeoutError
 
 
+def records_after_a_long_sleep():
+    if not any(shop.charge(shop.PURCHASE) for _ in range(5)):
+        time.sleep(10.5)  # longer than the judge usually waits for a call
+    shop.record_payment()
+
+
 def ignores_the_last_reply():
     if any(shop.charge(shop.PURCHASE) for _ in range(4)):
         shop.record_payment()

@@ -19,7 +19,7 @@ use crate::program::{Problem, Running};
 
 /// Charges in a row that get no reply. It is more than 100 tries, and than three nested loops of five.
 pub(crate) const OUTAGE_TRIES_MAX: u8 = 150;
-/// For a program that sleeps, the outage lasts as long as the timeout. After this many tries, a third of it is enough.
+/// Few programs that sleep between their tries give up later than this.
 const USUAL_TRIES_MAX: u8 = 12;
 const LOSSES: [Loss; 2] = [Loss::Reply, Loss::Request];
 
@@ -94,6 +94,8 @@ impl Outage {
             let call = match copy.next().await {
                 Ok(Next::Call(call)) => call,
                 Ok(_) => break,
+                // A pause that doubles is soon longer than the timeout.
+                Err(Problem::Silent) if !self.is_over && started.elapsed() < self.time_max() => continue,
                 // An exception is a usual way to give up.
                 Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX => break,
                 Err(problem) => return Err(problem),
@@ -121,11 +123,15 @@ impl Outage {
         Ok(found.or_else(|| self.orders[0].end_with_lock(who)))
     }
 
+    /// How long the outage lasts for a program that sleeps. The judge is patient while the program may still give up.
+    fn time_max(&self) -> Duration {
+        if self.lost < USUAL_TRIES_MAX { self.timeout * 3 } else { self.timeout / 3 }
+    }
+
     /// Decides whether a charge after this time is still in the outage, and counts it.
     fn loses_charge(&mut self, elapsed: Duration) -> bool {
-        let time_max = if self.lost < USUAL_TRIES_MAX { self.timeout } else { self.timeout / 3 };
         self.is_over |= self.lost == self.tries_max;
-        self.is_cut_short |= !self.is_over && elapsed > time_max;
+        self.is_cut_short |= !self.is_over && elapsed > self.time_max();
         self.is_over |= self.is_cut_short;
         self.lost += u8::from(!self.is_over);
         !self.is_over
@@ -142,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_program_that_sleeps_gets_a_shorter_outage() {
-        for (sleep_ms, tries) in [(0, OUTAGE_TRIES_MAX), (100, 34), (500, USUAL_TRIES_MAX), (2_000, 6)] {
+        for (sleep_ms, tries) in [(0, OUTAGE_TRIES_MAX), (100, 34), (2_000, USUAL_TRIES_MAX), (5_000, 7)] {
             let mut outage = Outage::new(OUTAGE_TRIES_MAX, Duration::from_secs(10));
             while outage.loses_charge(Duration::from_millis(sleep_ms) * outage.lost.into()) {}
             assert_eq!((outage.lost, outage.is_cut_short), (tries, sleep_ms > 0));

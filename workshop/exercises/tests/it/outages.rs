@@ -10,6 +10,7 @@ fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
         ("charges_in_rounds random 3 1000", 1, "No reply does not mean \"failed\""),
         ("charges_in_rounds purchase 3 1 records", 1, "No reply does not mean \"paid\""),
         ("charges_in_rounds purchase 5 1 raises", 0, "solved"),
+        ("records_after_a_long_sleep", 1, "No reply does not mean \"paid\""),
         ("charges purchase 100", 1, "(99 more tries, also lost)"),
         ("charges_in_rounds random 3 1", 1, "so Ana clicked again"),
         ("charges_in_rounds purchase 3 3 returns", 1, "still holds a lock"),
