@@ -43,6 +43,11 @@ export function isLost({ status, stated }) {
   return !stated && (status === 0 || status >= 500);
 }
 
+/** @param {Answer} answer @param {string} place */
+export function valueAt(answer, place) {
+  return answer.words[place]?.join(' ') ?? '';
+}
+
 /** Describes a response in one line, without the secrets of its request. @param {Response} res */
 export function show(res, most = 140) {
   if (!res.status) return `no answer (${oneLine(res.error)})`;

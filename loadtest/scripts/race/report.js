@@ -1,5 +1,7 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
+import { isLost } from './answer.js';
 import { BUYERS, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
+import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { ofKind } from './tickets.js';
 import { judge } from './verdict.js';
@@ -48,7 +50,9 @@ function table({ readings, count }) {
       const group = answers.filter((answer) => answer.shape === shape);
       const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'));
       lines.push(row(group.length, kind, example(group[0], mark)));
-      if (kind !== 'unknown' || !mark || count || group[0].status === 202) continue;
+      // The shop may decide later, or may have saved a ticket before its error. The user cannot see that in the answer either.
+      const needsCount = group[0].status === 202 || (isLost(group[0]) && shape !== lastOf(readings)?.shape);
+      if (kind !== 'unknown' || !mark || count || needsCount) continue;
       if (group[0].status < 300) lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
       lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
     }

@@ -1,6 +1,6 @@
 // Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the first purchase,
 // which found a free seat, and the last one, which found none. The number of seats plays no part in this.
-import { isLost } from './answer.js';
+import { isLost, valueAt } from './answer.js';
 
 /**
  * @typedef {import('./answer.js').Answer} Answer
@@ -8,6 +8,9 @@ import { isLost } from './answer.js';
  * @typedef {'sale' | 'second ticket' | 'same ticket' | 'unclear repeat' | 'refusal' | 'retried' | 'unknown'} Kind
  * @typedef {Shaped & {kind: Kind}} Reading
  */
+
+/** A code has few values: one for a sale, one for "sold out", and perhaps one for "try again". */
+const CODES_MAX = 3;
 
 /** Reads each answer as a sale, a refusal or unknown. @param {Answer[]} answers in the order of the run @returns {Reading[]} */
 export function readShapes(answers) {
@@ -66,16 +69,35 @@ function withShapes(answers) {
 }
 
 /**
- * If all successes look like the last answer, a code such as `"result": 0` may be the only difference. A place with exactly
- * two values in the whole run is then a part of the shape.
+ * A number can be all that tells a refusal from the first sale: a code such as `"updated": 0`, or 0 in place of an id. This
+ * adds such numbers to the shape.
  * @param {Shaped[]} answers
  */
 function withCodes(answers) {
-  const last = lastOf(answers);
-  const successes = answers.filter(isSuccess);
-  if (!last || onlyShape(successes)?.shape !== last.shape) return answers;
-  const codes = Object.keys(last.words).filter((place) => new Set(successes.map(({ words }) => `${words[place]}`)).size === 2);
-  return answers.map((answer) => ({ ...answer, shape: `${answer.shape} ${codes.map((place) => answer.words[place])}` }));
+  const first = answers.find(isSuccess);
+  if (!first) return answers;
+  const alike = answers.filter(({ shape }) => shape === first.shape);
+  const others = alike.filter(({ buyer }) => buyer.number !== first.buyer.number);
+  const places = Object.keys(first.words);
+  const codes = places.filter((place) => {
+    const values = new Set(alike.map((answer) => valueAt(answer, place))).size;
+    // With one seat, only one sale has its code.
+    if (first.step !== 'first') return values === 2 && alike.length > 2;
+    return values <= CODES_MAX && others.some((other) => valueAt(other, place) === valueAt(first, place));
+  });
+  const ids = places.filter((place) => Number(valueAt(first, place)) > 0 && !countsDown(alike, place));
+  return answers.map((answer) => {
+    if (answer.shape !== first.shape) return answer;
+    const missingIds = ids.filter((place) => Number(valueAt(answer, place)) <= 0);
+    return { ...answer, shape: `${answer.shape} ${codes.map((place) => valueAt(answer, place))} ${missingIds}` };
+  });
+}
+
+/** Whether a number falls by up to one with each sale, as the free seats do. @param {Answer[]} sales @param {string} place */
+export function countsDown(sales, place) {
+  const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));
+  const start = Math.max(...numbers.filter((_, at) => sales[at].buyer.number === sales[0].buyer.number));
+  return numbers.every((number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length);
 }
 
 /** Returns the first answer, if all have its shape. @param {Shaped[]} answers */

@@ -1,7 +1,7 @@
 // Decides whether several answers to one purchase show one ticket or two. Only ids can prove that two sales are one ticket.
 // An id is recognised by how its values behave, not by its name.
-import { isLost } from './answer.js';
-import { lastOf, readShapes } from './shapes.js';
+import { isLost, valueAt } from './answer.js';
+import { countsDown, lastOf, readShapes } from './shapes.js';
 
 /** @typedef {import('./shapes.js').Reading} Reading */
 
@@ -67,19 +67,7 @@ function isEcho(sales, place) {
   });
 }
 
-/** Whether a number falls by up to one with each sale, as the free seats do. @param {Reading[]} sales @param {string} place */
-function countsDown(sales, place) {
-  const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));
-  const start = Math.max(...numbers.filter((_, at) => sales[at].buyer.number === sales[0].buyer.number));
-  return numbers.every((number) => Number.isSafeInteger(number) && number <= start && number >= start - sales.length);
-}
-
 /** @param {Reading[]} answers @param {string} place */
 function varies(answers, place) {
   return new Set(answers.map((answer) => valueAt(answer, place)).filter(Boolean)).size > 1;
-}
-
-/** @param {Reading} answer @param {string} place */
-function valueAt(answer, place) {
-  return answer.words[place]?.join(' ') ?? '';
 }

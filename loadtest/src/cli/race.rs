@@ -138,7 +138,7 @@ pub struct RaceArgs {
     pub sold_text: Option<String>,
 
     /// A text that only a refusal has, whatever its status is
-    #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT")]
+    #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT", allow_negative_numbers = true)]
     pub refused_text: Option<String>,
 
     /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing [default: own-shop.js]

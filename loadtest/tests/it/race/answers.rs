@@ -33,7 +33,8 @@ async fn race(
 
 #[tokio::test]
 async fn a_sale_is_told_from_a_similar_refusal() {
-    let shops: [Answers; 9] = [
+    let shops: [Answers; 10] = [
+        (200, "#", None, "-1"),
         (201, r#"{"id": #, "status": "confirmed"}"#, None, r#"{"id": #, "status": "rejected"}"#),
         (200, r#"{"data": {"ticket": {"id": #}}}"#, None, r#"{"data": {"ticket": null}}"#),
         (200, r#"{"code": 0, "data": #}"#, None, r#"{"code": 500, "data": null}"#),
@@ -68,6 +69,16 @@ async fn a_third_shape_is_unknown_until_its_flag_is_pasted() {
     );
     let (exit, text) = race(answers, 4, "--sold-text Nothing").await;
     assert!(exit == Some(1) && text.contains("sold 4 tickets"), "{text}");
+}
+
+#[tokio::test]
+async fn an_answer_that_differs_from_a_sale_only_by_a_code_or_a_missing_id_is_unknown() {
+    let shops = [(r#"{"updated":1}"#, r#"{"updated":0}"#), (r#"{"order":#}"#, r#"{"order":0}"#)];
+    for_each_at_once(shops, async |(sale, conflict)| {
+        let (exit, text) = race((200, sale, Some(conflict), "Voll"), 5, "--twice 0").await;
+        assert!(exit == Some(2) && text.contains(&format!("3  unknown         200 {conflict}")), "{text}");
+    })
+    .await;
 }
 
 #[tokio::test]

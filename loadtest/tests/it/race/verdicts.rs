@@ -173,6 +173,7 @@ async fn a_typical_shop_gets_its_sentence() {
     for_each_at_once(cases, async |(traits, status, words)| {
         let (exit, text) = race(traits, false).await;
         assert!(exit == status && text.contains(words), "{traits:?}\n{text}");
+        assert!(!text.contains("if a refusal"), "an error may hide a ticket: {traits:?}\n{text}");
     })
     .await;
 }
