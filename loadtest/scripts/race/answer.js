@@ -33,7 +33,7 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const leaves = leavesOf(res.body && json !== undefined ? json : contentOf(res));
   const fields = leaves.map(([path, value]) => withoutNumbers(path) + (typeof value === 'string' ? '' : `=${value}`));
   const form = `${res.status} ${[...new Set(fields)].sort()}`;
-  // What the buyer has sent is no id. A short value stays, because it may equal an id by chance.
+  // What the buyer has sent is not an id. A short value stays, because it may equal an id by chance.
   const words = wordsOf([['url', redirectOf(res)], ...leaves], [key, ...secretsOf(res)].filter((sent) => sent.length >= 8));
   return { buyer: { number, seat }, step, status: res.status, stated, isNamed, form, words, text: show(res, 2000) };
 }
@@ -57,7 +57,7 @@ export function show(res, most = 140) {
 
 /** @param {[string, unknown][]} leaves @param {string[]} secrets */
 function wordsOf(leaves, secrets) {
-  // A time is no id, so each becomes 0: a date, a time of day, a fraction, or a Unix time of these weeks.
+  // A time is not an id, so each becomes 0: a date, a time of day, a fraction, or a Unix time of these weeks.
   const times = new RegExp(`\\b\\d{4}-\\d\\d-\\d\\d\\S*|\\d+[:.]\\d[\\d:.]*|\\b${String(Date.now()).slice(0, 3)}\\d{7,}`, 'g');
   /** @type {Answer['words']} */
   const words = {};

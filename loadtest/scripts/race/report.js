@@ -80,7 +80,7 @@ function markOf(group, others) {
   return own.find((piece) => /^\D{4,}$/.test(piece)) ?? own.find((piece) => group.length > 1 || !/\d/.test(piece));
 }
 
-/** Shortens an answer to its beginning, or to the part that tells it from the others. @param {Reading} answer */
+/** Shortens an answer to its beginning, or to the part that differs from the others. @param {Reading} answer */
 function example({ status, text }, mark = '') {
   const at = text.indexOf(mark);
   return oneLine(at + mark.length > EXAMPLE_WIDTH ? `${status} …${text.slice(Math.max(0, at - 16))}` : text, EXAMPLE_WIDTH);

@@ -133,7 +133,7 @@ function buyTheRest(shop, start) {
   return answers;
 }
 
-/** Repeats a sale when no seat is left. What differs between these answers is no ticket. @param {Shop} shop @param {Start} start */
+/** Repeats a sale when no seat is left. What differs between these answers is not a ticket. @param {Shop} shop @param {Start} start */
 function replay(shop, { repeater }) {
   if (!repeater) return [];
   try {

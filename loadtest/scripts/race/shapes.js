@@ -22,7 +22,7 @@ export function readShapes(answers) {
   // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the last answer.
   const sale = onlyShape(firsts) ?? others.find(({ stated }) => stated) ??
     onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(others);
-  // A 5xx is no example: the shop may have saved the ticket before its error.
+  // A 5xx is not an example: the shop may have saved the ticket before its error.
   const mayRefuse = last && !isLost(last) && last.stated !== 'sale';
   const refusal = mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;
   return all.map((answer) => ({ ...answer, kind: answer.stated ?? compare(answer, sale, refusal) }));
