@@ -21,9 +21,11 @@ export function readShapes(answers) {
   const firsts = successes.filter(({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number);
   // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the last answer.
   const sale = onlyShape(firsts) ?? others.find(({ stated }) => stated) ??
-    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(others);
+    onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(firsts.length ? [] : others);
+  // A first buyer who clicks twice can get two shapes. Until another buyer shows which is the sale, neither is the refusal.
+  const mayBeSale = !sale && firsts.some(({ shape }) => shape === last?.shape);
   // A 5xx is not an example: the shop may have saved the ticket before its error.
-  const mayRefuse = last && !isLost(last) && last.stated !== 'sale';
+  const mayRefuse = last && !isLost(last) && last.stated !== 'sale' && !mayBeSale;
   const refusal = mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;
   return all.map((answer) => ({ ...answer, kind: answer.stated ?? compare(answer, sale, refusal) }));
 }

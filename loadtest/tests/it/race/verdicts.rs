@@ -163,6 +163,17 @@ async fn a_typical_shop_gets_its_sentence() {
             "No id shows",
         ),
         (Traits { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy }, 1, "4 tickets"),
+        (
+            Traits {
+                keys: Keys::ReplaysWith200,
+                refusal: Refusal::GraphQl,
+                trouble: Trouble::Optimistic,
+                seats: 3,
+                ..CORRECT
+            },
+            0,
+            "No oversell",
+        ),
         (Traits { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
         (
             Traits { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
