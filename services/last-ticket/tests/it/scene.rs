@@ -1,4 +1,4 @@
-//! Two purchases that the presenter runs step by step. `.ci/check-page` plays the scenes of the demo in a browser; these
+//! Two purchases that the presenter runs step by step. `npm test` plays the scenes of the demo in a browser; these
 //! tests have the other orders, and services in separate processes.
 
 use std::time::Duration;

@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
-import { tool, withShop } from "./browser.mjs";
+import gifenc from "gifenc";
+import { PNG } from "pngjs";
+import { withShop } from "./browser.mjs";
 import { recordHandout } from "./handout.mjs";
 import { checkFigures, play, pressKey, settled } from "./talk.mjs";
 
-const { GIFEncoder, applyPalette, quantize } = tool("gifenc");
-const { PNG } = tool("pngjs");
+const { GIFEncoder, applyPalette, quantize } = gifenc;
 
 const BYTES_MAX = { gif: 1_500_000, pdf: 2_000_000 };
 /** How long each frame of a beat is shown, in seconds. A frame with 0 is left out. */
@@ -35,7 +36,7 @@ for (const [name, record, language] of [["talk.gif", recordAnimation], ["talk.pd
   await withShop(async (world) => {
     const bytes = await record(world, language);
     assert(bytes.length < BYTES_MAX[name.split(".").at(-1)], `${name} has ${bytes.length} bytes`);
-    writeFileSync(new URL(`../../docs/${name}`, import.meta.url), bytes);
+    writeFileSync(new URL(`../../../../docs/${name}`, import.meta.url), bytes);
     console.log(`docs/${name}: ${bytes.length} bytes`);
   });
 }

@@ -7,7 +7,7 @@ import { press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { eventually } from "./shop.mjs";
 
-const SOURCE = new URL("../../services/boxoffice/src/", import.meta.url);
+const SOURCE = new URL("../../src/", import.meta.url);
 const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
 const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 /** The same in both languages. */

@@ -47,7 +47,7 @@ export class Shop {
   static async start({ flags = [], makesToken = false } = {}) {
     const shop = Object.assign(new Shop(), { makesToken });
     let port = await reservePorts();
-    shop.folder = mkdtempSync(join(tmpdir(), "check-page-"));
+    shop.folder = mkdtempSync(join(tmpdir(), "page-test-"));
     shop.flags = [...flags, "--data-dir", shop.folder, ...(process.env.PAGE_DIR ? ["--page-dir", process.env.PAGE_DIR] : [])];
     for (const [flag, count] of Object.entries(PORTS)) {
       const ports = Array.from({ length: count }, () => ++port);

@@ -1,7 +1,8 @@
 // Finds text that is cut off, touches other text, or is hard to read.
 
 import assert from "node:assert/strict";
-import { PHONE, PROJECTOR, tool } from "./browser.mjs";
+import axe from "axe-core";
+import { PHONE, PROJECTOR } from "./browser.mjs";
 
 const SIZES = [{ width: 1024, height: 768 }, { width: 1920, height: 1080 }, PHONE, PROJECTOR];
 
@@ -18,7 +19,7 @@ export async function checkLayout(page, name, sizes = SIZES) {
 
 /** Fails if axe-core finds a serious or critical barrier. */
 export async function checkAccessibility(page) {
-  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(tool("axe-core").source);
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
   // A screen reader gets a picture's description, and not its hundreds of shapes.
   const { violations } = await page.evaluate(() => window.axe.run({ exclude: [".picture[role=img] > *"] }, { resultTypes: ["violations"] }));
   const serious = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));

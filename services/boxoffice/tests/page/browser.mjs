@@ -1,12 +1,8 @@
 // Opens the page in Chromium, and uses it as a person would.
 
 import assert from "node:assert/strict";
-import { createRequire } from "node:module";
+import { chromium } from "playwright-core";
 import { Shop, WITHIN_MS, eventually } from "./shop.mjs";
-
-/** Loads a package that .ci/check-page has installed. */
-export const tool = createRequire(new URL("../../target/page-tools/", import.meta.url));
-const { chromium } = tool("playwright-core");
 
 export const PROJECTOR = { width: 1280, height: 720 };
 export const PHONE = { width: 390, height: 844 };
