@@ -21,7 +21,7 @@ pub(crate) fn explain(error: clap::Error) -> clap::Error {
     };
     clap::Error::raw(
         ErrorKind::UnknownArgument,
-        format!("{argument} was removed: {instead} (see docs/upgrading.md)\n"),
+        format!("{argument} was removed: {instead} (see CHANGELOG.md)\n"),
     )
 }
 

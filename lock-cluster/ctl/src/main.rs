@@ -76,7 +76,7 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
             show::break_lock(&cluster, &name, fencing_token, json).await
         }
         Command::Watch { .. } => {
-            errln!("lockctl: `watch` was removed: run `watch lockctl list` (see docs/upgrading.md)");
+            errln!("lockctl: `watch` was removed: run `watch lockctl list` (see CHANGELOG.md)");
             Ok(ExitCode::from(2))
         }
         Command::Completions { shell } => {

@@ -44,7 +44,7 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
 
 /// A lock alone does not stop a process that was paused for a minute from writing when it continues. So every write
 /// checks the token. That process can also write between our read and our write, so the write also checks the version
-/// that was read. For the seats of an event (docs/fencing.md explains it):
+/// that was read. For the seats of an event (docs/how-it-works.md explains it):
 ///
 /// ```sql
 /// update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token

@@ -18,7 +18,7 @@ const ADMIN_TOKEN: &str = "LOCK_NODE_ADMIN_TOKEN";
 const CLIENT_TOKEN: &str = "LOCK_NODE_CLIENT_TOKEN";
 
 const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were replaced by --peer-secret-file, which encrypts \
-    the connections between members (see docs/upgrading.md)";
+    the connections between members (see CHANGELOG.md)";
 
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
