@@ -19,7 +19,7 @@ env:
 
 jobs:
   # Together, these jobs run each stage of .ci/run except `browsers`, which needs both Debian and conda.
-  # The script installs the programs that they need, and fails if one is missing.
+  # GitHub sets CI, so the script installs the programs that they need, and fails if one is missing.
   check:
     name: .ci/run ${{ matrix.stages }}
     strategy:
@@ -27,6 +27,7 @@ jobs:
       matrix:
         include:
           - stages: lint docs api
+          - stages: advisories
           - stages: test
           - stages: page examples compare
           - stages: compose image
@@ -52,19 +53,23 @@ jobs:
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stages }}
 
-  # The quick run of the tests, with the README's command. GitHub sets CI, so a test that lacks a program fails.
+  # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise. With CI set, a test that lacks a program fails.
   quick:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
+    env:
+      RUSTUP_TOOLCHAIN: "1.94" # `rust-version` in Cargo.toml
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
       - name: Let the tests of a full disk mount a file system in their own namespace
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/install test
+      - run: cargo fmt --all --check
+      - run: cargo clippy --workspace --all-targets -- --deny warnings
       - run: |
           test_command=$(grep -om1 '^cargo test[^#]*' README.md)
           $test_command

@@ -1,0 +1,37 @@
+"""Checks when .ci/run installs programs. It gets a Python that lacks venv, and an apt-get that only records its calls."""
+
+import os
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+FAKES = {"python3": "exit 1", "sudo": 'exec "$@"', "apt-get": 'echo "$@" >>"$0.log"'}
+
+
+class Installing(unittest.TestCase):
+    def calls_of_apt(self, *flags, ci):
+        with tempfile.TemporaryDirectory() as folder:
+            for name, code in FAKES.items():
+                Path(folder, name).write_text(f"#!/bin/sh\n{code}\n")
+                Path(folder, name).chmod(0o755)
+            log = Path(folder, "apt-get.log")
+            log.touch()
+            env = {**os.environ, "CI": ci, "PATH": f"{folder}:{os.environ['PATH']}"}
+            run = subprocess.run([Path(__file__).with_name("run"), *flags, "openapi"], env=env, capture_output=True, text=True)
+            self.assertEqual(run.returncode, 1)
+            self.assertIn("python3-venv (for openapi)", run.stderr)
+            self.assertNotIn("===", run.stdout, "a stage has begun")
+            return log.read_text()
+
+    def test_it_only_lists_what_is_missing(self):
+        for ci in ["", "0", "false"]:
+            self.assertEqual(self.calls_of_apt(ci=ci), "")
+
+    def test_it_installs_in_ci_or_when_asked(self):
+        self.assertIn("python3-venv", self.calls_of_apt(ci="true"))
+        self.assertIn("python3-venv", self.calls_of_apt("--install", ci=""))
+
+
+if __name__ == "__main__":
+    unittest.main()
