@@ -33,6 +33,10 @@ pub(super) struct AuditQuery {
 }
 
 /// Audit an event: read the records of every service and the card gateway's ledger, and judge each promise.
+///
+/// `docs/curl.md` lists the promises. The services are read one after the other, so a purchase that changes meanwhile
+/// counts as pending. A service has 10 seconds for each answer. The audit searches the carts of all purchases, so it
+/// takes longer in a full shop.
 #[utoipa::path(
     get, path = "/v1/audit/{event_id}", tag = "audit", operation_id = "audit_event",
     params(("event_id" = EventId, Path, example = "example-gala"), AuditQuery),
@@ -51,6 +55,9 @@ pub(super) async fn show(
 }
 
 /// Audit the whole shop: every event, and the records that belong to no event, such as a payment without a purchase.
+///
+/// It begins no further event after 5 minutes; what it has not read is `unknown`. An event that an experiment has
+/// oversold makes it fail, and so does a payment that was made on billing's own port.
 #[utoipa::path(
     get, path = "/v1/audit", tag = "audit", operation_id = "audit_shop", params(AuditQuery),
     responses(

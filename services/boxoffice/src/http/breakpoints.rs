@@ -20,6 +20,10 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Say where a purchase with the header `Breakpoints: <name>` waits.
 ///
 /// Send the orders before the purchase. They are valid for 15 seconds; send them again to keep the purchase waiting.
+/// Send `{}` to release it. Breakpoints exist only where faults are enabled.
+///
+/// While inventory has breakpoints, a cart with several events waits at most 250 ms for its locks, and then gets 503
+/// `lock-wait-timeout`. Otherwise a stopped purchase could block the buyers of other events.
 #[utoipa::path(
     put, path = "/v1/breakpoints/{name}", tag = "faults", operation_id = "set_breakpoints",
     params(("name" = String, Path, example = "inventory.ana", description = "A service, a dot, and a name of your choice")),

@@ -13,6 +13,8 @@ use crate::upstream;
 /// List events in pages, the newest first.
 ///
 /// If there are more, the answer has `next`. Send it as `after`, with the same `prefix`.
+///
+/// Pages neither skip nor repeat an event, also while others are created. An `after` that names no event gets 400.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "list_events",
     params(

@@ -52,6 +52,9 @@ pub(super) async fn cluster(
 }
 
 /// List the locks that are held or waited for.
+///
+/// The id of a purchase is enough to cancel it. So the list shows only the last six characters of the id in billing's
+/// locks, which are named `payment/<purchase id>`.
 #[utoipa::path(
     get, path = "/v1/locks", tag = "locks", operation_id = "list_locks",
     params(

@@ -99,6 +99,8 @@ struct TopologyQuery {
 }
 
 /// Show the instances of all services and the nodes of the lock cluster, as the last check found them.
+///
+/// A member of the cluster counts as connected for 1.5 seconds after its last answer to the leader.
 #[utoipa::path(
     get, path = "/v1/topology", tag = "page", params(TopologyQuery),
     responses((status = 200, body = Topology, description = "All parts and their health"))

@@ -27,6 +27,7 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
 /// that can oversell or charge twice, is for the presenter only.
 ///
 /// The event `example-last-ticket` needs no preparation: the first purchase that names it creates it, with one seat.
+/// The same holds for the numbered event in the start message, such as `example-last-ticket-1`.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets", security((), ("presenter" = [])),
     request_body(content = BuyTickets, example = json!({
