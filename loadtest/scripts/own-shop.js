@@ -4,7 +4,12 @@
 //   loadtest race http://127.0.0.1:3000/buy --seats 10 --script own-shop.js
 //   k6 run own-shop.js -e URL=http://127.0.0.1:3000/buy -e SEATS=10
 //
-// docs/race.md explains the flags, the variables and the results.
+// With `k6 run` or `loadtest run`, variables replace the flags of `loadtest race --help`: URL, METHOD, BODY, HEADERS, SEATS
+// (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, COUNT_URL and COUNT_WAIT. Separate several URLs with commas or spaces.
+// HEADERS has one `Name: value` on each line, where a typed \n also ends a line. It can also be a JSON list or object.
+// BODY is sent as JSON, unless HEADERS has another Content-Type.
+//
+// docs/your-service.md explains the results, and has a complete example.
 /* eslint no-unused-vars: off -- the imports are for your steps */
 import http from 'k6/http';
 import { race, show, SEATS } from './race/run.js';
@@ -15,6 +20,9 @@ const shop = {
   // reset() { http.post('http://127.0.0.1:3000/reset', JSON.stringify({ seats: SEATS })); },
 
   // Runs before each purchase, and may change its method, url, body and headers. Each buyer has its own cookies.
+  // A buyer has a number, a seat and a key, and the functions get(path), post(path, body), request(method, path, body) and
+  // cookie(name). A body that is an object is sent as a form. If a step does not work, throw an error: the run then cannot pass.
+  // Buyers wait up to 2 minutes for each other. The part of a run before the rush may take 5 minutes, and so may the part after it.
   // prepare(buyer, purchase) {
   //   const login = buyer.post('/login', { user: `buyer-${buyer.number}` });
   //   if (login.status !== 200) throw new Error(`the login got ${show(login)}`);
@@ -22,6 +30,9 @@ const shop = {
   //   const cart = buyer.post('/cart', { product: '1' }, { tags: { together: 'cart' } }); // tag a step that takes the seat
   //   if (cart.status !== 200) return cart; // the shop has refused this buyer
   // },
+
+  // Must be true if prepare() uses buyer.seat.
+  // hasNamedSeats: true,
 
   // Recognises a sale by its answer, after all redirects.
   // isSale(res) { return res.url.includes('/thank-you'); },

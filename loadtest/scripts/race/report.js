@@ -33,7 +33,7 @@ export function report(data, shop) {
     aboutRepeats(verdict),
     !shop.hasCount && 'This run has counted answers, which mislead if a shop queues its orders.',
     !shop.hasCount && `To count the tickets, add ${countFlags}.`,
-    verdict.isOversold && 'How to repair it: docs/your-service.md#you-may-need-no-lock',
+    verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
   const paragraphs = [table(verdict), wrap(aboutRun(verdict)), wrap(advice), wrap(sentences)];
   const stdout = paragraphs.filter((lines) => lines.length).map((lines) => `${lines.join('\n')}\n`).join('\n');

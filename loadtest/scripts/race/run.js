@@ -1,5 +1,5 @@
 // The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js decides.
-// You need not change the files of this folder. docs/race.md explains their rules.
+// You need not change the files of this folder. docs/your-service.md explains their rules.
 import exec from 'k6/execution';
 import { isLost } from './answer.js';
 import { doubt, newBuyer, prepare, withRetries } from './buyer.js';

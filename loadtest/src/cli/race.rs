@@ -10,9 +10,14 @@ pub(crate) const CURL: &str = "curl";
 pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your shop, and reset it before each run.
 
 In the URL, the body, the headers and the cookies:
-  {buyer}  becomes the number of the buyer, from 1
+  {buyer}  becomes the number of the buyer, from 1; the highest possible one
+           is --twice + --buyers + --seats + 1
   {seat}   becomes the number of a seat, from 1; several buyers want each one
-  {key}    becomes the UUID of the purchase, which is also its Idempotency-Key
+  {key}    becomes the UUID of the purchase, which is also its Idempotency-Key;
+           it replaces a fixed key in that header
+
+A body that begins with { or [ is sent as JSON, and any other as a form.
+Redirects are followed. Variables such as BODY or K6_VUS have no effect.
 
 Examples:
   loadtest race http://127.0.0.1:3000/buy --seats 10 \
@@ -24,8 +29,9 @@ Examples:
   loadtest race --init
 
 You can paste a browser's "Copy as cURL" behind `loadtest race --seats 10`.
+All buyers then share your login, and the shop cannot replace a pasted cookie.
 
-Exit status (docs/race.md explains the results):
+Exit status (docs/your-service.md explains the results):
   0  no race was found
   1  oversold, or a repeated purchase got a second ticket
   2  unknown
@@ -42,12 +48,12 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_URL", hide = true)]
     pub url: Vec<String>,
 
-    /// The exact number of free seats that the shop has now
+    /// The exact number of free seats that the shop has now, at most 5000
     #[arg(long, env = "LOADTEST_RACE_SEATS", required_unless_present = "init")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub seats: Option<u32>,
 
-    /// Buyers who send at the same moment [default: 20 more than the seats]
+    /// Buyers who send at the same moment, at most 10000 [default: 20 more than the seats]
     #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = clap::value_parser!(u32).range(2..=10_000))]
     pub buyers: Option<u32>,
 
@@ -63,7 +69,7 @@ pub struct RaceArgs {
     #[arg(default_value_if("urls", CURL, "GET"))]
     pub method: String,
 
-    /// Add a header; repeatable
+    /// Add a header, or remove one with 'Name:'; repeatable
     #[arg(
         short = 'H',
         long,
@@ -119,16 +125,18 @@ pub struct RaceArgs {
     #[arg(short = 'k', long, env = "LOADTEST_RACE_INSECURE", value_parser = FalseyValueParser::new())]
     pub insecure: bool,
 
-    /// Read the number of tickets from this URL, and let it decide; URL#sold takes one field of JSON
+    /// Read the number of tickets from this URL, and let it decide; URL#sold takes one field of JSON. It gets your headers
+    /// and cookies only if it has the scheme, host and port of the purchase
     #[arg(long, env = "LOADTEST_RACE_COUNT", hide_env_values = true, value_name = "URL")]
     pub count: Option<String>,
 
-    /// The same with a shell command that prints the number, such as a query with psql
+    /// The same with a shell command that prints the number, such as a query with psql. It runs many times in sh, for up to
+    /// 30 seconds each. The command and its errors are never printed, because they may contain a password
     #[arg(long, env = "LOADTEST_RACE_COUNT_COMMAND", hide_env_values = true, value_name = "COMMAND")]
     #[arg(conflicts_with = "count")]
     pub count_command: Option<String>,
 
-    /// The count is final when it has not changed for this long [default: 2]
+    /// The count is final when it has not changed for this long, at most 20 [default: 2]
     #[arg(long, env = "LOADTEST_RACE_COUNT_WAIT", value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
     pub count_wait: Option<u32>,

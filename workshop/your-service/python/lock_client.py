@@ -74,11 +74,20 @@ class LockUnavailable(LockError):
 
 
 class LockClient:
-    """Takes locks at the nodes in `urls`: a list, or one text with commas. With https, list every node.
+    """Takes locks at the nodes in `urls`: a list, or one text with commas.
+
+    The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it counts once.
 
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
-    client token, if it has one. `label` names this client in `lockctl list`. `ssl_context` says which certificates to
-    trust, if not those of the system.
+    client token, if it has one. `label` names this client in `lockctl list`.
+
+    Create one client when your module is imported. It also works in each forked worker, as with `gunicorn --preload`.
+    A lock that the parent holds during the fork stays with the parent: the child neither releases it nor keeps it alive.
+
+    The nodes speak plain HTTP. For TLS, put a proxy in front of each node, and list the https URLs of all proxies: a node
+    knows only the leader's plain address, which a client with TLS never uses. Let the proxies wait for an answer for longer
+    than your `wait`. The client checks each certificate and its host name. To trust other certificates than the system's,
+    pass `ssl_context=ssl.create_default_context(cafile="our-ca.pem")`.
     """
 
     def __init__(
@@ -101,8 +110,15 @@ class LockClient:
     def lock(self, *names: str, wait: float = 10.0) -> "Lock":
         """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated function.
 
-        Waits up to `wait` seconds for them, or raises a LockError. If the nodes do not answer, the error can come about half
-        a second later, and a wait below one second counts as one second.
+        Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to outlast the
+        election of a new leader. If the nodes do not answer, the error can come about half a second later, and a wait below
+        one second counts as one second.
+
+        In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run during the
+        wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise a RuntimeError there,
+        because they would also stop the task that holds the lock.
+
+        The decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside such a function.
         """
         return Lock(self, names, wait)
 
@@ -190,7 +206,11 @@ class Lock:
 
 
 class Grant:
-    """Locks that are held. The process can be paused after any check, so only the fencing token protects your data."""
+    """Locks that are held. The process can be paused after any check, so only the fencing token protects your data.
+
+    A background thread keeps the locks alive. Their loss raises no exception: ask `is_lost`, which sends no request, or
+    call `wait_until_lost`. In an event loop, await `wait_until_lost_async` instead.
+    """
 
     def __init__(self, fencing_token: int, session: "_Session") -> None:
         self.fencing_token = fencing_token

@@ -77,7 +77,8 @@ async fn race(traits: Traits, has_count: bool) -> (i32, String) {
     }
     let (status, text) = run(&mut command).await;
     assert_eq!(text.contains("counted answers") && text.contains("--count-command"), !has_count, "{text}");
-    assert_eq!(text.contains("\nOversold: "), text.ends_with("#you-may-need-no-lock\n"), "{text}");
+    let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
+    assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
     assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.second_tickets() > 0);
     if traits.trouble == Trouble::Queues && !has_count {
@@ -118,7 +119,7 @@ async fn a_generated_shop_gets_a_true_verdict() {
         if loses_copies && traits.stock != Stock::Correct {
             traits.stock = Stock::Race;
         }
-        // A limit that docs/race.md states: the id of a request looks like that of a ticket if only sales have it.
+        // A limit that docs/your-service.md states: the id of a request looks like that of a ticket if only sales have it.
         let refuses_without_json =
             matches!(traits.refusal, Refusal::Page | Refusal::Redirect | Refusal::Sentence);
         if refuses_without_json && traits.keys == Keys::ChecksStockFirst {
