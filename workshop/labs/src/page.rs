@@ -70,8 +70,7 @@ impl Page {
 
 /// Returns the worksheet for a reader outside of the repository's pages.
 pub(crate) fn worksheet(lang: Lang) -> String {
-    // Its links begin in the folder of the page. A learner in the terminal needs paths from the repository.
-    let mut text = WORKSHEET[lang as usize].replace("../../../", "");
+    let mut text = WORKSHEET[lang as usize].to_owned();
     if plan::is_in_compose() {
         let command = format!("\n{} loadtest race http://host.docker.internal:", plan::program());
         text = text.replace("\nloadtest race ", &command);

@@ -192,7 +192,8 @@ fn assert_scenes_of_lab_5(received: &str, tokens: &[[u64; 2]]) {
 fn the_worksheet_leads_to_the_own_service_in_both_languages() {
     for (lang, title) in [("en", "# Worksheet"), ("es", "# Hoja de trabajo")] {
         let said = String::from_utf8(lab(&["worksheet", "--lang", lang]).stdout).unwrap();
-        assert!(said.starts_with(title) && said.contains("(docs/your-service.md#find-the-race)"), "{said}");
+        assert!(said.starts_with(title) && said.contains("`docs/your-service.md`"), "{said}");
+        assert!(!said.contains("]("), "a link leads nowhere from the learner's folder: {said}");
         assert!(!said.contains("skip="), "{said}");
     }
 }
