@@ -20,7 +20,8 @@ use crate::parse::{self, list, strategies};
 
 const EXIT_HELP: &str = "\
 Exit status (`loadtest run` has those of k6):
-  0  all promises were kept; the strategies `none` and `process` promise nothing
+  0  all promises were kept. Damage is expected where a protection is missing,
+     as with `none`, or with `raft-unfenced` and a paused holder
   1  a promise was broken
   2  unknown: records or answers are missing, or nothing was tested
   3  wrong usage, a problem of the environment, or the run was cut short
@@ -71,16 +72,16 @@ Examples:
   loadtest run script.js --stage 10s:100 --stage 5s:0 --report-file report.html
 
 Exit status, as in k6:
-  0         passed
+  0         passed, even with a failed check or an exception in an iteration
   99        a threshold was missed
   100, 101  setup or teardown timed out
   104       a wrong option
-  105       interrupted
-  107       an error in the script
+  105       interrupted; teardown still runs, unless you interrupt again
+  107       an error in the script, an unsupported feature, or an exceeded limit
   108, 110  test.abort(), test.fail()
   255       anything else
 
-docs/k6.md lists what is supported.";
+docs/load-tests.md lists what is supported.";
 
 /// The shop that is measured.
 #[derive(Debug, Clone, clap::Args)]
