@@ -1,4 +1,4 @@
-# Alerts for a Prometheus that reads one shop. docs/metrics.md explains them.
+# Alerts for a Prometheus that reads one shop. docs/operations.md#alerts explains them.
 #
 #   promtool test rules docker/prometheus-rules.test.yml
 #
