@@ -10,7 +10,7 @@
 #   docker compose kill billing-1                stops an instance and its member; the others continue
 #   docker compose --profile "*" down -v         deletes everything, data included
 #
-# docs/compose.md explains the rest, and the profiles `rivals` and `observability`.
+# docs/install.md explains the rest, and the profiles `rivals` and `observability`.
 #
 # No container has `cpu_shares`: a larger share for inventory and PostgreSQL hides the race (decision 0027).
 name: last-ticket
