@@ -267,7 +267,7 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World)
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_waiters_for_a_row_wait_as_long_as_configured_also_if_there_are_fewer_connections() {
+async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     let Some(world) = World::start(Strategy::Row).await else { return };
     let [one, two] = world.instances(TTL_LONG).await;
     let mut held = world.enter(&one, &["a"], LONG).await.expect("free");

@@ -4,12 +4,12 @@
 //! that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
 
 mod clock_jumps;
-mod credentials;
 mod family;
 mod input;
 mod lock;
 mod lost;
 mod operate;
+mod passwords;
 mod refusals;
 mod signals;
 mod status;

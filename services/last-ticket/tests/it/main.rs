@@ -13,7 +13,7 @@
 //! | [`switchover`] | PostgreSQL's standby is promoted during a sale |
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
-//! | [`any_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
+//! | [`failed_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
 //! | [`processes`] | services as separate programs, with embedded members |
 //! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
@@ -43,7 +43,6 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
-mod any_instance;
 mod api_document;
 mod audit;
 mod cannot_write;
@@ -51,6 +50,7 @@ mod crash;
 mod database_urls;
 mod endings;
 mod exercise;
+mod failed_instance;
 mod first_purchase;
 mod found_by_dns;
 mod help;

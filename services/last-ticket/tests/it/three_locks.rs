@@ -250,7 +250,7 @@ async fn the_audit_counts_the_second_authorization_of_a_payment_request_that_is_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn if_there_is_no_majority_each_service_refuses_new_requests_and_answers_retries() {
+async fn without_a_majority_each_service_refuses_new_requests_and_answers_retries() {
     let shop = start_shop(testkit::sqlite(), LONG_SESSIONS).await;
     let door = &shop.door;
     let earlier = join_all(SERVICES.map(|service| Race::new(door, service, "earlier"))).await;

@@ -11,7 +11,7 @@
 //! PostgreSQL. This runs the full plans of the seeds 1 to 30 on each database:
 //!
 //! ```sh
-//! SEEDS=1..30 cargo test --workspace --test it any_instance:: -- --include-ignored
+//! SEEDS=1..30 cargo test --workspace --test it failed_instance:: -- --include-ignored
 //! ```
 
 mod buyer;
