@@ -6,7 +6,7 @@ use lock_client::ClientConfig;
 use service_db::Db;
 use service_kit::LockArgs;
 use service_kit::args::ms;
-use ticketing_types::{ChargeStrategy, Strategy};
+use ticketing_types::{ChargeStrategy, Strategy, default};
 
 use crate::Guards;
 
@@ -32,7 +32,7 @@ pub struct RivalArgs {
 #[derive(Debug, Clone, clap::Args)]
 pub struct GuardArgs {
     /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = "raft")]
+    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
     pub strategy: Strategy,
 
     /// How to reach the lock cluster.
@@ -44,11 +44,11 @@ pub struct GuardArgs {
     pub rivals: RivalArgs,
 
     /// How long a request waits for a lock, in milliseconds
-    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
+    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = default::LOCK_WAIT_MS, value_parser = ms(0..=60_000))]
     pub lock_wait: Duration,
 
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
+    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
     pub session_ttl: Duration,
 
     /// Whether a lock is passed on inside an instance.
@@ -76,7 +76,7 @@ pub struct ChargeArgs {
     pub cluster: LockArgs,
 
     /// How long the lock cluster keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
+    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
     pub session_ttl: Duration,
 }
 

@@ -15,6 +15,7 @@
 //! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
 //! | [`audit`] | the report of the audit |
 //! | [`counts`] | what the services count for the metrics |
+//! | [`default`] | the defaults of the flags that several services have |
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 
@@ -25,6 +26,7 @@ pub mod cart;
 pub mod checkout;
 pub mod context;
 pub mod counts;
+pub mod default;
 pub mod gateway;
 pub mod header;
 pub mod id;

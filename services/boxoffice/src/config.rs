@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use service_kit::args::ms;
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret};
+use ticketing_types::default;
 
 use crate::PublicUrl;
 
@@ -35,25 +36,15 @@ pub struct Config {
     pub checkout_urls: Vec<String>,
 
     /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(
-        long,
-        env = "INVENTORY_URLS",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:8201,http://127.0.0.1:8202"
-    )]
+    #[arg(long, env = "INVENTORY_URLS", value_delimiter = ',', default_value = default::INVENTORY_URLS)]
     pub inventory_urls: Vec<String>,
 
     /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(
-        long,
-        env = "BILLING_URLS",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:8301,http://127.0.0.1:8302"
-    )]
+    #[arg(long, env = "BILLING_URLS", value_delimiter = ',', default_value = default::BILLING_URLS)]
     pub billing_urls: Vec<String>,
 
     /// URL of the card gateway, or dns+http://NAME:PORT to find its instances by DNS. The audit reads its ledger
-    #[arg(long, env = "GATEWAY_URL", default_value = "http://127.0.0.1:8401")]
+    #[arg(long, env = "GATEWAY_URL", default_value = default::GATEWAY_URL)]
     pub gateway_url: String,
 
     /// How to reach the lock cluster.

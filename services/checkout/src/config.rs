@@ -6,7 +6,7 @@ use clap::builder::{RangedU64ValueParser, TypedValueParser as _};
 use guard::ChargeArgs;
 use service_kit::ServiceArgs;
 use service_kit::args::ms;
-use ticketing_types::{HoldTtlMs, Strategy};
+use ticketing_types::{HoldTtlMs, Strategy, default};
 
 /// Settings of a checkout instance.
 #[derive(Debug, Clone, clap::Args)]
@@ -21,7 +21,7 @@ pub struct Config {
     pub service: ServiceArgs,
 
     /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = "raft")]
+    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
     pub strategy: Strategy,
 
     /// The lock cluster that protects the money.
@@ -29,25 +29,15 @@ pub struct Config {
     pub locks: ChargeArgs,
 
     /// How long a request waits for a lock, in milliseconds. Give inventory and billing the same value
-    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = "30000", value_parser = ms(0..=60_000))]
+    #[arg(long = "lock-wait-ms", env = "LOCK_WAIT_MS", default_value = default::LOCK_WAIT_MS, value_parser = ms(0..=60_000))]
     pub lock_wait: Duration,
 
     /// URLs of the inventory instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(
-        long,
-        env = "INVENTORY_URLS",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:8201,http://127.0.0.1:8202"
-    )]
+    #[arg(long, env = "INVENTORY_URLS", value_delimiter = ',', default_value = default::INVENTORY_URLS)]
     pub inventory_urls: Vec<String>,
 
     /// URLs of the billing instances, comma-separated, or dns+http://NAME:PORT to find them by DNS
-    #[arg(
-        long,
-        env = "BILLING_URLS",
-        value_delimiter = ',',
-        default_value = "http://127.0.0.1:8301,http://127.0.0.1:8302"
-    )]
+    #[arg(long, env = "BILLING_URLS", value_delimiter = ',', default_value = default::BILLING_URLS)]
     pub billing_urls: Vec<String>,
 
     /// Timeout of a call to another service that waits for no lock, in milliseconds
@@ -58,7 +48,7 @@ pub struct Config {
     #[arg(
         long = "hold-ttl-ms",
         env = "HOLD_TTL_MS",
-        default_value = "60000",
+        default_value = default::HOLD_TTL_MS,
         value_parser = RangedU64ValueParser::<u64>::new().range(1..=HoldTtlMs::MAX.into()).try_map(HoldTtlMs::try_from)
     )]
     pub hold_ttl: HoldTtlMs,
@@ -76,7 +66,7 @@ pub struct Config {
     #[arg(
         long = "recovery-stale-ms",
         env = "RECOVERY_STALE_MS",
-        default_value = "5000",
+        default_value = default::RECOVERY_STALE_MS,
         value_parser = ms(100..=3_600_000)
     )]
     pub recovery_stale: Duration,

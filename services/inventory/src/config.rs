@@ -5,7 +5,7 @@ use std::time::Duration;
 use guard::GuardArgs;
 use service_kit::ServiceArgs;
 use service_kit::args::ms;
-use ticketing_types::HoldTtlMs;
+use ticketing_types::{HoldTtlMs, default};
 
 /// Settings of an inventory instance.
 #[derive(Debug, Clone, clap::Args)]
@@ -24,7 +24,7 @@ pub struct Config {
     pub guard: GuardArgs,
 
     /// How long a hold lasts if the request does not say, in milliseconds
-    #[arg(long = "hold-ttl-ms", env = "HOLD_TTL_MS", default_value = "60000", value_parser = ms(1..=HoldTtlMs::MAX.into()))]
+    #[arg(long = "hold-ttl-ms", env = "HOLD_TTL_MS", default_value = default::HOLD_TTL_MS, value_parser = ms(1..=HoldTtlMs::MAX.into()))]
     pub hold_ttl: Duration,
 
     /// How often the worker looks for expired holds, in milliseconds

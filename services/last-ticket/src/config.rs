@@ -10,7 +10,7 @@ use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
 use lock_node::{Member, NodeConfig};
 use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
-use ticketing_types::Strategy;
+use ticketing_types::{Strategy, default};
 
 /// The name in version 0.3.0.
 pub use self::ShopConfig as SuiteConfig;
@@ -119,7 +119,7 @@ pub struct ShopConfig {
     pub database_url: Option<String>,
 
     /// Strategy for requests without a `Lock-Strategy` header
-    #[arg(long, env = "STRATEGY", default_value = "raft")]
+    #[arg(long, env = "STRATEGY", default_value = default::STRATEGY)]
     pub strategy: Strategy,
 
     /// The servers of some strategies.
@@ -131,20 +131,20 @@ pub struct ShopConfig {
     pub passing: PassingArgs,
 
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
-    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = "5000", value_parser = ms(500..=300_000))]
+    #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
     pub session_ttl: Duration,
 
     /// How long a purchase may be without progress before another instance continues it, in milliseconds
     #[arg(
         long = "recovery-stale-ms",
         env = "RECOVERY_STALE_MS",
-        default_value = "5000",
+        default_value = default::RECOVERY_STALE_MS,
         value_parser = ms(100..=3_600_000)
     )]
     pub recovery_stale: Duration,
 
     /// Age at which billing's worker takes over an unfinished payment, in milliseconds
-    #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = "5000", value_parser = ms(0..=3_600_000))]
+    #[arg(long = "settle-after-ms", env = "SETTLE_AFTER_MS", default_value = default::SETTLE_AFTER_MS, value_parser = ms(0..=3_600_000))]
     pub settle_after: Duration,
 
     /// See [`billing::Config::gateway_timeout`].
