@@ -140,7 +140,7 @@ async fn replace_leader(
     seen: &mut Failover,
 ) -> Option<()> {
     let (old, old_term) = wait_for_leader(shop, ELECTION_WITHIN, is_complete).await?;
-    shop.cut_off(old, owner).await.ok()?;
+    shop.cut_off(old, Some(owner)).await.ok()?;
     seen.cut = Some(Leader { member: old, term: old_term, at_ms: arrivals.now_ms() });
     arrivals.allowed.add_permits(BUYERS_PER_STEP);
 

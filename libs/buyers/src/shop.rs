@@ -1,25 +1,26 @@
-//! [`Shop`]: the client of the front door, for buyers and for the audit.
+//! [`Shop`]: the client of the front door, for the load test, the labs and the tests.
 
 mod accept_queue;
 pub(crate) mod cluster;
+mod faults;
 mod kept;
 
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
-use service_kit::breakpoints::Orders;
+use serde_json::Value;
 use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventName, EventView};
-use ticketing_types::stepping::Step;
 use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId};
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
+pub use self::cluster::CutOwner;
 use crate::{Answer, LockCounters, Order, Plan};
 
 /// Timeout of a request that is not a purchase.
@@ -61,6 +62,7 @@ pub struct Shop {
     http: reqwest::Client,
     base: String,
     authorization: Option<HeaderValue>,
+    retry_for: Duration,
 }
 
 impl Shop {
@@ -86,7 +88,7 @@ impl Shop {
             let queue = AcceptQueue::new(base, len)?;
             http = http.connector_layer(MapFutureLayer::new(move |connect| queue.clone().enter(connect)));
         }
-        Ok(Self { http: http.build()?, base: base.to_owned(), authorization: None })
+        Ok(Self { http: http.build()?, base: base.to_owned(), authorization: None, retry_for: RETRY_FOR })
     }
 
     /// Adds the presenter's `Authorization` header to each request that writes.
@@ -94,6 +96,12 @@ impl Shop {
     pub fn authorized(mut self, authorization: Option<HeaderValue>) -> Self {
         self.authorization = authorization;
         self
+    }
+
+    /// Returns a client that reports the first failure, instead of waiting for a shop that is busy or down.
+    #[must_use]
+    pub fn without_retries(&self) -> Self {
+        Self { retry_for: Duration::ZERO, ..self.clone() }
     }
 
     /// Returns the base URL.
@@ -106,9 +114,15 @@ impl Shop {
         &self.http
     }
 
+    /// Prepares a request for [`Shop::send`].
+    pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let request = self.http.request(method.clone(), format!("{}{path}", self.base));
+        if method.is_safe() { request } else { self.authorize(request) }
+    }
+
     /// Prepares the request for an order.
     pub fn purchase(&self, order: &Order, timeout: Duration) -> RequestBuilder {
-        self.fill_in(order, self.http.post(format!("{}{}", self.base, Order::PATH))).timeout(timeout)
+        order.apply(self.request(Method::POST, Order::PATH)).timeout(timeout)
     }
 
     /// Adds headers and body of an order to a `POST` to [`Order::PATH`], also of another HTTP client.
@@ -129,7 +143,7 @@ impl Shop {
     pub async fn probe(&self, plan: &Plan) -> Result<(), ShopError> {
         let order = plan.probe_order(plan.probe_event_id());
         self.create_event(&plan.probe_event_id(), "Probe", 1).await?;
-        let until = Instant::now() + RETRY_FOR;
+        let until = Instant::now() + self.retry_for;
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
             let detail = answer.detail.clone().unwrap_or_else(|| answer.label());
@@ -185,8 +199,7 @@ impl Shop {
             max_per_buyer: None,
             resell_cancelled: false,
         };
-        let request = || self.authorize(self.http.post(format!("{}/v1/events", self.base))).json(&event);
-        self.call(CREATING, request).await
+        self.send(CREATING, self.request(Method::POST, "/v1/events").json(&event)).await
     }
 
     /// Reads an event with its stock.
@@ -216,8 +229,7 @@ impl Shop {
         loop {
             let mut audits: Vec<AuditReport> = Vec::new();
             for id in events {
-                let audit = self.http.get(format!("{}/v1/audit/{id}", self.base));
-                audits.extend(self.once("the audit", audit).await.ok());
+                audits.extend(self.without_retries().audit(id).await.ok());
             }
             let complete = audits.len() == events.len();
             let at_rest = complete && audits.iter().all(|a| a.purchases.pending == 0 && a.held == 0);
@@ -232,33 +244,26 @@ impl Shop {
 
     /// Whether the front door gives no response at this moment.
     pub async fn is_silent(&self) -> bool {
-        self.http.get(format!("{}/healthz", self.base)).timeout(TIMEOUT).send().await.is_err()
+        self.request(Method::GET, "/healthz").timeout(TIMEOUT).send().await.is_err()
     }
 
-    /// Whether the shop says that it has no faults. It then ignores the fault of a purchase.
-    pub async fn ignores_faults(&self) -> bool {
-        let faults = self.get::<serde_json::Value>("reading the faults", "/v1/faults").await;
-        faults.is_ok_and(|faults| faults["enabled"] == false)
+    /// Returns the services and the lock nodes, as the front door has last seen them.
+    pub async fn topology(&self) -> Result<Value, ShopError> {
+        self.get("reading the instances", "/v1/topology").await
     }
 
-    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it does.
-    pub(crate) async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
-        let url = format!("{}/v1/breakpoints/{name}", self.base);
-        self.call("setting a breakpoint", || self.authorize(self.http.put(&url)).json(orders)).await
+    /// Returns the URLs of the instances of a service.
+    pub async fn instances(&self, service: &str) -> Result<Vec<String>, ShopError> {
+        Ok(instances_in(&self.topology().await?, service))
     }
 
     /// Reads the metrics of the instances that take locks, as far as they can be reached from here.
     pub async fn lock_counters(&self) -> LockCounters {
-        let topology: serde_json::Value =
-            self.get("reading the instances", "/v1/topology").await.unwrap_or_default();
+        let topology = self.topology().await.unwrap_or_default();
         let mut readings = Vec::new();
         for name in LockCounters::SERVICES {
-            let services = topology["services"].as_array().into_iter().flatten();
-            let instances = services
-                .filter(|service| service["name"] == name)
-                .filter_map(|service| service["instances"].as_array());
-            for url in instances.flatten().filter_map(|instance| instance["url"].as_str()) {
-                readings.push(async move { ((name, url.to_owned()), self.metrics(url).await.ok()) });
+            for url in instances_in(&topology, name) {
+                readings.push(async move { ((name, url.clone()), self.metrics(&url).await.ok()) });
             }
         }
         LockCounters { instances: join_all(readings).await.into_iter().collect() }
@@ -269,19 +274,21 @@ impl Shop {
         request.send().await?.error_for_status()?.text().await
     }
 
-    async fn get<T: DeserializeOwned>(&self, what: &'static str, path: &str) -> Result<T, ShopError> {
-        self.call(what, || self.http.get(format!("{}{path}", self.base))).await
+    /// Reads the JSON at this path. `what` names the request in an error.
+    pub async fn get<T: DeserializeOwned>(&self, what: &'static str, path: &str) -> Result<T, ShopError> {
+        self.send(what, self.request(Method::GET, path)).await
     }
 
-    /// Sends a request until there is an answer other than a 5xx. All requests here may be repeated.
-    async fn call<T: DeserializeOwned>(
+    /// Sends a request until there is an answer other than a 5xx. If it must not be repeated, use [`Shop::without_retries`].
+    pub async fn send<T: DeserializeOwned>(
         &self,
         what: &'static str,
-        request: impl Fn() -> RequestBuilder,
+        request: RequestBuilder,
     ) -> Result<T, ShopError> {
-        let until = Instant::now() + RETRY_FOR;
+        let until = Instant::now() + self.retry_for;
         loop {
-            match self.once(what, request()).await {
+            let Some(copy) = request.try_clone() else { return self.once(what, request).await };
+            match self.once(what, copy).await {
                 Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 500.., .. })
                     if Instant::now() < until =>
                 {
@@ -300,13 +307,13 @@ impl Shop {
         let unreachable = |error: reqwest::Error| ShopError::Unreachable {
             what,
             base: without_password(&self.base),
-            cause: error.without_url().to_string(),
+            cause: service_kit::peer::causes(&error.without_url()),
         };
         let response = request.timeout(TIMEOUT).send().await.map_err(unreachable)?;
         let status = response.status();
         let body = response.bytes().await.map_err(unreachable)?;
         let detail = if status.is_success() {
-            match serde_json::from_slice(&body) {
+            match serde_json::from_slice(if status == StatusCode::NO_CONTENT { b"null" } else { &body }) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => format!("cannot read the response: {error}"),
             }
@@ -326,7 +333,13 @@ impl Shop {
     }
 }
 
+fn instances_in(topology: &Value, service: &str) -> Vec<String> {
+    let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == service);
+    let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
+    instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
+}
+
 fn is_our_problem(body: &[u8]) -> bool {
-    let body: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let body: Value = serde_json::from_slice(body).unwrap_or_default();
     body["type"].as_str().is_some_and(|kind| kind.starts_with("/problems/"))
 }

@@ -3,6 +3,7 @@
 //! The labs and the judge both print their last lines from here. A test compares them with the plans in
 //! `workshop/README.md` and `workshop/LEEME.md`.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -20,7 +21,7 @@ pub enum Part {
     Worksheet,
 }
 
-/// The plan for half a day, which has all parts.
+/// The plan for half a day, which has all parts. A new lab gets the next number, because saved progress names labs by number.
 #[rustfmt::skip]
 pub const WHOLE: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),
@@ -41,6 +42,11 @@ pub const SHORT: &[Part] = &[
     Lab(12), Lab(6), Exercise(6),
     Lab(7), Worksheet,
 ];
+
+/// Returns the numbers of all labs, from the lowest to the highest.
+pub fn labs() -> RangeInclusive<usize> {
+    1..=WHOLE.iter().filter(|part| matches!(part, Lab(_))).count()
+}
 
 impl Part {
     /// Returns the command that starts this part. `program` is the beginning of the command, such as `last-ticket`.

@@ -5,14 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, Tether};
+use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, ShopError, Tether};
 use exercises::Lang;
-use reqwest::header::{AUTHORIZATION, HeaderMap};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use reqwest::Method;
 use serde_json::{Value, json};
-use service_kit::peer::Call;
-use service_kit::{CallError, Peer, Secret, http_client, input, ready};
+use service_kit::{Secret, input, ready};
 use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
@@ -30,7 +27,7 @@ const BUYERS: u32 = 100;
 pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 /// Some effects need luck. An experiment that has not shown its effect runs up to this many times.
 pub(crate) const TRIES: u32 = 5;
-/// Timeout of a request.
+/// Timeout of a purchase.
 const TIMEOUT: Duration = Duration::from_secs(40);
 /// How long the shop may take to say whether it has `/explore`.
 const LINK_WITHIN: Duration = Duration::from_secs(2);
@@ -45,11 +42,8 @@ pub(crate) struct Bench {
     pub(crate) shop: Shop,
     pub(crate) lock_token: Option<Secret>,
     pub(crate) pager: Pager,
-    door: Peer,
-    headers: HeaderMap,
     /// The front door whose page shows the lab.
-    stage: Peer,
-    stage_url: String,
+    stage: Shop,
     pub(crate) findings: Findings,
     /// The shop that was started for this lab, and the folder of its data.
     pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
@@ -86,29 +80,24 @@ impl Bench {
                 url
             }
         };
-        let peer = |url: &String| Peer::new(&http_client(), "the shop", std::slice::from_ref(url), TIMEOUT);
-        let stage_url = target.unwrap_or_else(|| url.clone());
-        let (door, stage) = (peer(&url)?, peer(&stage_url)?);
         let authorization = args.presenter.authorization()?;
-        let headers = authorization.iter().map(|token| (AUTHORIZATION, token.clone())).collect();
-        let shop = Shop::new(&url)?.authorized(authorization);
+        let shop = Shop::new(&url)?.authorized(authorization.clone());
+        let stage = Shop::new(target.as_ref().unwrap_or(&url))?.authorized(authorization).without_retries();
         let has_isolated = AtomicBool::new(false);
         let bench = Self {
             lang: args.lang,
             shop,
             lock_token: args.lock_token.clone(),
             pager,
-            door,
-            headers,
             stage,
-            stage_url,
             findings: Findings::default(),
             own,
             has_isolated,
             tether: Tether::new()?,
         };
         let url = input::without_password(&url);
-        let faults = bench.faults().await.with_context(|| format!("{url}: {}", say(words::NO_SHOP)))?;
+        let faults = bench.shop.without_retries().faults().await;
+        let faults = faults.with_context(|| format!("{url}: {}", say(words::NO_SHOP)))?;
         ensure!(faults["enabled"] == true, "{url}: {}", say(words::NO_FAULTS));
         Ok(bench)
     }
@@ -127,18 +116,21 @@ impl Bench {
         }
     }
 
-    /// Returns the address of the page that shows the lab.
+    /// Returns the address of the page that shows the lab. An older shop has it at `/`.
     pub(crate) async fn link(&self) -> String {
-        link(&self.stage_url, self.lang).await
+        let response = self.stage.request(Method::HEAD, "/explore").timeout(LINK_WITHIN).send().await;
+        let path = if response.is_ok_and(|response| response.status() == 404) { "" } else { "explore" };
+        format!("{}/{path}{}", input::without_password(self.stage.base()), self.say(["", "?lang=es"]))
     }
 
     /// Shows a part of the lab on the page.
-    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part) -> Result<(), CallError> {
+    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part) -> Result<(), ShopError> {
+        let put = |lab: &Value| {
+            self.stage.send("showing the lab", self.stage.request(Method::PUT, "/v1/lab").json(lab))
+        };
         let lab = projector::body(title, page, part, &self.findings, self.lang);
-        match self.send(self.stage.put("/v1/lab").json(&lab)).await {
-            Err(error) if error.slug() == "invalid-request" => {
-                self.send(self.stage.put("/v1/lab").json(&projector::for_older_shop(lab))).await
-            }
+        match put(&lab).await {
+            Err(ShopError::Refused { status: 400, .. }) => put(&projector::for_older_shop(lab)).await,
             shown => shown,
         }
     }
@@ -149,11 +141,12 @@ impl Bench {
             "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,
             "capacity": SEATS, "buyers": BUYERS, "retry_storm": false,
         });
-        let mut round: Value = self.send(self.door.post("/v1/rounds").json(&request)).await?;
+        let request = self.shop.request(Method::POST, "/v1/rounds").json(&request);
+        let mut round: Value = self.shop.without_retries().send("starting a round", request).await?;
         while round["status"] == "running" {
             tokio::time::sleep(Duration::from_millis(100)).await;
             let id = round["id"].as_str().unwrap_or_default();
-            round = self.send(self.door.get(format!("/v1/rounds/{id}"))).await?;
+            round = self.shop.get("reading a round", &format!("/v1/rounds/{id}")).await?;
         }
         serde_json::from_value(round["result"].take()).with_context(|| {
             format!("the round with the strategy {strategy} has no result: {}", round["detail"])
@@ -186,48 +179,18 @@ impl Bench {
         audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
     }
 
-    /// Returns the services and the lock nodes, as the front door sees them.
-    pub(crate) async fn topology(&self) -> Result<Value, CallError> {
-        self.send(self.door.get("/v1/topology")).await
-    }
-
-    /// Returns the URLs of the instances of a service.
-    pub(crate) async fn instances(&self, name: &str) -> Result<Vec<String>, CallError> {
-        Ok(instances_in(&self.topology().await?, name))
-    }
-
-    /// Returns the fault points, with their counts summed over all instances.
-    pub(crate) async fn faults(&self) -> Result<Value, CallError> {
-        self.send(self.door.get("/v1/faults")).await
-    }
-
-    /// Sends a `PUT` to the front door.
-    pub(crate) async fn put<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, CallError> {
-        self.send(self.door.put(path.to_owned()).json(body)).await
-    }
-
     /// Cuts a lock node off from the others, until [`Bench::reconnect`] or [`Bench::close`].
     pub(crate) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
-        let fault = json!({ "effect": "error=503" });
-        let _: Value = self.send(self.door.put(format!("/v1/faults/raft.peer/{node}")).json(&fault)).await?;
-        Ok(())
+        Ok(self.shop.cut_off(node, None).await?)
     }
 
     /// Connects all lock nodes again, and waits until the shop is ready.
     pub(crate) async fn reconnect(&self) -> anyhow::Result<()> {
         for node in 1..=3 {
-            let _: Value = self.send(self.door.delete(format!("/v1/faults/raft.peer/{node}"))).await?;
+            self.shop.without_retries().reconnect(node).await?;
         }
         ready::wait(self.shop.base(), REST).await
-    }
-
-    async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> Result<T, CallError> {
-        Ok(call.context(self.headers.clone()).send().await?.body)
     }
 
     /// Returns a word in the language of the lab.
@@ -255,20 +218,6 @@ impl Bench {
         self.findings.table.get_or_init(|| rows.to_vec());
         self.pager.print(&terminal::table(rows)).await
     }
-}
-
-/// Returns the URLs that a topology has for the instances of a service.
-pub(crate) fn instances_in(topology: &Value, name: &str) -> Vec<String> {
-    let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == name);
-    let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
-    instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
-}
-
-/// Returns the address of the page that shows the labs. An older shop has it at `/`.
-async fn link(door: &str, lang: Lang) -> String {
-    let response = http_client().head(format!("{door}/explore")).timeout(LINK_WITHIN).send().await;
-    let path = if response.is_ok_and(|response| response.status() == 404) { "" } else { "explore" };
-    format!("{}/{path}{}", input::without_password(door), ["", "?lang=es"][lang as usize])
 }
 
 /// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page does.

@@ -62,7 +62,7 @@ async fn reconnect_with_tables(bench: &Bench, old: u64) -> anyhow::Result<()> {
 
 /// Returns the status of each lock node that answers.
 async fn statuses(bench: &Bench) -> anyhow::Result<Vec<Value>> {
-    let topology = bench.topology().await?;
+    let topology = bench.shop.topology().await?;
     let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
     Ok(nodes.map(|node| node["status"].clone()).filter(Value::is_object).collect())
 }
@@ -83,7 +83,7 @@ fn logs(bench: &Bench, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<Str
 }
 
 async fn leader(bench: &Bench) -> anyhow::Result<u64> {
-    bench.topology().await?["cluster"]["leader"].as_u64().context("the lock cluster has no leader")
+    bench.shop.leader().await?.context("the lock cluster has no leader")
 }
 
 /// Lab 7: no lock node can reach another one. A condition in the update needs no lock, so this shop still sells. The

@@ -131,7 +131,7 @@ impl LabArgs {
 pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     let Some(number) = &args.number else {
         let program = args.lang.keep_in(program());
-        for number in 1..=page::LABS {
+        for number in plan::labs() {
             outln!("{number:>3}  {}", Page::read(number, args.lang).title);
         }
         outln!();
@@ -157,7 +157,7 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
 async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<ExitCode> {
     let lang = args.lang;
     let say = |word: words::Word| word[lang as usize];
-    let known = number.parse().ok().filter(|number| (1..=page::LABS).contains(number));
+    let known = number.parse().ok().filter(|number| plan::labs().contains(number));
     let number = known.with_context(|| {
         let program = program();
         let list = tr!(lang, "{program} lab", "{program} lab --lang es");

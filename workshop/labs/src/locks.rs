@@ -150,7 +150,7 @@ async fn client(bench: &Bench, label: &str, ttl: Duration) -> anyhow::Result<Loc
 }
 
 async fn lock_urls(bench: &Bench) -> anyhow::Result<Vec<String>> {
-    let topology = bench.topology().await?;
+    let topology = bench.shop.topology().await?;
     let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
     Ok(nodes.filter_map(|node| node["url"].as_str().map(str::to_owned)).collect())
 }

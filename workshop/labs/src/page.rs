@@ -2,29 +2,13 @@
 //! sections "Run it", "Why", "By hand" and "Go further" in this order. The headings differ between the languages.
 
 use exercises::{Lang, plan};
+use include_dir::{Dir, include_dir};
 
 /// The line of a page that loads the shell functions. `--commands` prints them instead, so that it needs no repository.
 const SOURCE: &str = "source workshop/labs/by-hand.sh";
 const FUNCTIONS: &str = include_str!("../by-hand.sh");
 
-macro_rules! pages {
-    ($($file:literal)+) => {
-        [$([
-            include_str!(concat!("../en/", $file)),
-            include_str!(concat!("../es/", $file)),
-        ]),+]
-    };
-}
-
-static PAGES: [[&str; 2]; LABS] = pages!(
-    "lab-01.md" "lab-02.md" "lab-03.md" "lab-04.md" "lab-05.md" "lab-06.md" "lab-07.md" "lab-08.md" "lab-09.md"
-    "lab-10.md" "lab-11.md" "lab-12.md" "lab-13.md"
-);
-
-const WORKSHEET: [&str; 2] = [include_str!("../en/worksheet.md"), include_str!("../es/worksheet.md")];
-
-/// The number of labs.
-pub(crate) const LABS: usize = 13;
+static PAGES: [Dir<'_>; 2] = [include_dir!("$CARGO_MANIFEST_DIR/en"), include_dir!("$CARGO_MANIFEST_DIR/es")];
 
 /// The parts of a page that the program prints.
 pub(crate) struct Page {
@@ -39,9 +23,10 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Reads the page of a lab, 1 to [`LABS`].
+    /// Reads the page of a lab of the plan.
     pub(crate) fn read(number: usize, lang: Lang) -> Self {
-        let mut sections = PAGES[number - 1][lang as usize].split("\n## ");
+        let text = text_of(&file_of(number), lang);
+        let mut sections = text.split("\n## ");
         let top = sections.next().unwrap_or_default();
         let mut sections = sections.map(|section| section.split_once('\n').unwrap_or_default().1);
         let why = sections.nth(1).unwrap_or_default();
@@ -49,7 +34,7 @@ impl Page {
         let question: Vec<_> = top.lines().filter_map(|line| line.strip_prefix('>')).collect();
         // Every second part is inside of a code block, and begins with the name of its language.
         let blocks = by_hand.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
-        let sql = PAGES[number - 1][lang as usize].split("```").find_map(|block| block.strip_prefix("sql\n"));
+        let sql = text.split("```").find_map(|block| block.strip_prefix("sql\n"));
         Self {
             sql: sql.unwrap_or_default(),
             title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
@@ -70,13 +55,22 @@ impl Page {
 
 /// Returns the worksheet for a reader outside of the repository's pages.
 pub(crate) fn worksheet(lang: Lang) -> String {
-    let mut text = WORKSHEET[lang as usize].to_owned();
+    let mut text = text_of("worksheet.md", lang).to_owned();
     if plan::is_in_compose() {
         let command = format!("\n{} loadtest race http://host.docker.internal:", plan::program());
         text = text.replace("\nloadtest race ", &command);
     }
     // The marks of its code blocks are for the checks of the documentation.
     text.split_inclusive('\n').filter(|line| !line.starts_with("```")).collect()
+}
+
+fn file_of(number: usize) -> String {
+    format!("lab-{number:02}.md")
+}
+
+fn text_of(file: &str, lang: Lang) -> &'static str {
+    let text = PAGES[lang as usize].get_file(file).and_then(|file| file.contents_utf8());
+    text.unwrap_or_else(|| panic!("the plan needs {file} in workshop/labs/en and in workshop/labs/es"))
 }
 
 /// Returns the shell functions without their comments, which an interactive zsh would read as commands.
@@ -94,13 +88,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_plan_has_each_lab_that_has_a_page() {
+        for number in 1..100 {
+            let has_page = PAGES.iter().any(|pages| pages.contains(file_of(number)));
+            assert_eq!(plan::WHOLE.contains(&plan::Part::Lab(number)), has_page, "lab {number}");
+        }
+    }
+
+    #[test]
     fn every_page_has_all_parts_in_both_languages() {
         for lang in [Lang::En, Lang::Es] {
-            for number in 1..=LABS {
+            for number in plan::labs() {
                 let page = Page::read(number, lang);
                 let name = format!("lab {number}, {lang:?}");
                 assert!(
-                    PAGES[number - 1][lang as usize].starts_with(&format!("# {number}. ")),
+                    text_of(&file_of(number), lang).starts_with(&format!("# {number}. ")),
                     "{name}: title"
                 );
                 assert!(page.question.ends_with('?'), "{name}: the question is {:?}", page.question);
@@ -116,15 +118,16 @@ mod tests {
 
     #[test]
     fn both_languages_have_the_same_figures_and_commands() {
-        for (number, texts) in (1..).zip(PAGES.into_iter().chain([WORKSHEET])) {
-            let [english, spanish] = texts.map(|text| {
-                text.split(|c: char| !c.is_ascii_digit())
+        for file in plan::labs().map(file_of).chain(["worksheet.md".to_owned()]) {
+            let [english, spanish] = [Lang::En, Lang::Es].map(|lang| {
+                text_of(&file, lang)
+                    .split(|c: char| !c.is_ascii_digit())
                     .filter(|figure| !figure.is_empty())
                     .collect::<Vec<_>>()
             });
-            assert_eq!(english, spanish, "page {number}");
+            assert_eq!(english, spanish, "{file}");
         }
-        for number in 1..=LABS {
+        for number in plan::labs() {
             let [english, spanish] = [Lang::En, Lang::Es].map(|lang| Page::read(number, lang));
             assert_eq!((english.commands, english.sql), (spanish.commands, spanish.sql));
         }

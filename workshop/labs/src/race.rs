@@ -59,7 +59,7 @@ pub(crate) async fn mutex(bench: &Bench) -> anyhow::Result<RightGuess> {
 
 /// Lets 40 buyers reserve 10 seats at this many instances of inventory. Returns how many succeeded.
 async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
-    let urls = bench.instances("inventory").await?;
+    let urls = bench.shop.instances("inventory").await?;
     let urls = urls.get(..instances).context("the shop needs two instances of inventory")?;
     let inventory = Peer::new(&http_client(), "inventory", urls, Duration::from_secs(30))?;
 

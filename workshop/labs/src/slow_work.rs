@@ -87,12 +87,12 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
 async fn sell(bench: &Bench, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
     let mut plan = bench.sale(strategy, BUYERS).await?;
     (plan.charge_strategy, plan.fault) = (Some(SAME_CHARGE_STRATEGY), Some(fault(POINT, WORK)?));
-    let (before, began) = (bench.faults().await?, Instant::now());
+    let (before, began) = (bench.shop.faults().await?, Instant::now());
     let buy = async |buyer| drop(bench.buy_to_the_end(&plan.burst_order(buyer)).await);
     stream::iter(0..BUYERS).for_each_concurrent(at_once as usize, &buy).await;
     let took = began.elapsed();
     let sold = bench.audit(&plan).await?.sold;
-    Ok(Sale { sold, calls: calls_between(&before, &bench.faults().await?), took })
+    Ok(Sale { sold, calls: calls_between(&before, &bench.shop.faults().await?), took })
 }
 
 /// Returns how often the work ran between two answers of `GET /v1/faults`.

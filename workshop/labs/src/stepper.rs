@@ -18,8 +18,7 @@ use crate::bench::{Bench, buy_to_the_end, wait_until};
 const INNER_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Stepper {
-    /// The path of its breakpoints, at the front door and at each instance.
-    path: String,
+    /// The name of its breakpoints.
     name: String,
     order: Order,
     /// Where it waits, or shall wait next.
@@ -31,13 +30,7 @@ impl Stepper {
     /// Sends nothing yet.
     pub(crate) fn new(order: Order) -> Self {
         let name = format!("inventory.{}", order.idempotency_key);
-        Self {
-            path: format!("/v1/breakpoints/{name}"),
-            name,
-            order,
-            orders: Orders::default(),
-            purchase: None,
-        }
+        Self { name, order, orders: Orders::default(), purchase: None }
     }
 
     /// Lets the purchase run to this breakpoint; the first call sends it. With `pause`, it also stops renewing its lock there.
@@ -58,13 +51,14 @@ impl Stepper {
 
     /// Returns the step behind which the purchase waits, and keeps it waiting.
     pub(crate) async fn step(&self, bench: &Bench) -> anyhow::Result<Option<Step>> {
-        Ok(bench.put(&self.path, &self.orders).await?)
+        Ok(bench.shop.order(&self.name, &self.orders).await?)
     }
 
     /// Returns the statement of the write behind which the purchase waits. Only the instances report it, not the front door.
     pub(crate) async fn sql(&self, bench: &Bench) -> Option<String> {
-        let reports = bench.instances("inventory").await.ok()?.into_iter().map(async |url| {
-            let request = bench.shop.http().put(url + &self.path).json(&self.orders).timeout(INNER_TIMEOUT);
+        let reports = bench.shop.instances("inventory").await.ok()?.into_iter().map(async |url| {
+            let url = format!("{url}/v1/breakpoints/{}", self.name);
+            let request = bench.shop.http().put(url).json(&self.orders).timeout(INNER_TIMEOUT);
             request.send().await.ok()?.json::<Report>().await.ok()?.sql
         });
         join_all(reports).await.into_iter().flatten().next()

@@ -5,7 +5,6 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
 
 use super::{Shop, ShopError, TIMEOUT};
 
@@ -30,7 +29,7 @@ impl Cluster {
 
 /// An open stream of the front door. The cuts in its name last until it is dropped, and 5 seconds more.
 #[derive(Debug)]
-pub(crate) struct CutOwner {
+pub struct CutOwner {
     name: String,
     _stream: reqwest::Response,
 }
@@ -45,7 +44,13 @@ impl Shop {
         Ok(self.get::<Topology>("reading the lock cluster", "/v1/topology?fresh=true").await?.cluster)
     }
 
-    pub(crate) async fn cut_owner(&self) -> Result<CutOwner, ShopError> {
+    /// Returns the leader, as the front door has last seen it.
+    pub async fn leader(&self) -> Result<Option<u64>, ShopError> {
+        Ok(self.topology().await?["cluster"]["leader"].as_u64())
+    }
+
+    /// Opens a stream for [`Shop::cut_off`].
+    pub async fn cut_owner(&self) -> Result<CutOwner, ShopError> {
         let name = uuid::Uuid::new_v4().simple().to_string();
         // A timeout of the request would also end the stream.
         let request = self.http.get(format!("{}/v1/stream?page={name}", self.base)).send();
@@ -59,19 +64,14 @@ impl Shop {
         }
     }
 
-    /// Makes all members drop their messages to and from this one.
-    pub(crate) async fn cut_off(&self, member: u64, owner: &CutOwner) -> Result<(), ShopError> {
-        let url = format!("{}/v1/faults/raft.peer/{member}?page={}", self.base, owner.name);
-        let request = || self.authorize(self.http.put(&url)).json(&json!({ "effect": "error=503" }));
-        self.call::<IgnoredAny>("cutting off the leader", request).await.map(drop)
+    /// Makes all members drop their messages to and from this one. Without an owner, only [`Shop::reconnect`] ends the cut.
+    pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
+        let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
+        self.arm(&format!("raft.peer/{member}{query}"), "error=503").await
     }
 
-    pub(crate) async fn reconnect(&self, member: u64) -> Result<(), ShopError> {
-        let url = format!("{}/v1/faults/raft.peer/{member}", self.base);
-        match self.call("reconnecting a member", || self.authorize(self.http.delete(&url))).await {
-            // The success has no body to read.
-            Err(ShopError::Refused { status: 204, .. }) => Ok(()),
-            result => result,
-        }
+    /// Ends the cut of a member.
+    pub async fn reconnect(&self, member: u64) -> Result<(), ShopError> {
+        self.disarm(&format!("raft.peer/{member}")).await
     }
 }

@@ -49,8 +49,7 @@ async fn a_leader_without_its_followers_has_no_majority() {
     let door = &shop.door;
     let leader = door.lock_leader().await;
     for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
-        let isolate = door.request(Method::PUT, &format!("/v1/faults/raft.peer/{follower}"));
-        send(isolate.json(&json!({ "effect": "error=503" }))).await.is(200);
+        door.shop.cut_off(follower, None).await.unwrap();
         eventually(WITHIN, "one node less", async || {
             let cluster = door.get("/v1/topology?fresh=true").await.body["cluster"].take();
             (cluster["connected"] == connected && cluster["voters"] == 3).then_some(())

@@ -45,6 +45,12 @@ fn parts(row: &[String]) -> Vec<Part> {
 }
 
 #[test]
+fn each_kind_of_part_has_its_command() {
+    let commands = [Lab(2), Exercise(3), Worksheet].map(|part| part.command("PROGRAM", Lang::En));
+    assert_eq!(commands, ["PROGRAM lab 2", "PROGRAM exercise 3", "PROGRAM lab worksheet"]);
+}
+
+#[test]
 fn each_part_ends_with_the_command_of_the_next_one_in_both_plans() {
     for (lang, [_, short, whole]) in plans() {
         let [short, whole] = [short, whole].map(|plan| parts(&plan.concat()));
@@ -59,8 +65,11 @@ fn each_part_ends_with_the_command_of_the_next_one_in_both_plans() {
                 said.lines().filter_map(|line| Some(&line[line.find("PROGRAM")?..])).collect();
             let expected: Vec<_> = planned.iter().map(|next| next.command("PROGRAM", lang)).collect();
             assert_eq!(commands, expected, "after {part:?}");
+            let labels = [["Next:", "In the plan for 90 minutes:"], ["Sigue:", "En el plan de 90 minutos:"]];
+            let mut lines = said.lines().zip(&labels[lang as usize][..planned.len()]);
+            assert!(lines.all(|(line, label)| line.starts_with(label)), "{said}");
             assert!(commands.iter().all(|command| command.ends_with(" --lang es") == (lang == Lang::Es)));
-            assert_eq!(said.contains("docs/your-service.md"), planned.contains(&Worksheet), "{said}");
+            assert_eq!(said.ends_with("docs/your-service.md."), planned.contains(&Worksheet), "{said}");
         }
     }
 }

@@ -113,7 +113,7 @@ impl Service<'_> {
             // The followers are also cut off from each other. Otherwise they could elect a leader before Ana asks.
             Self::Raft { .. } => {
                 for node in 1..=3 {
-                    shop.isolate(node).await?;
+                    shop.door.cut_off(node, None).await?;
                 }
             }
         }
@@ -130,7 +130,7 @@ impl Service<'_> {
             }
             Self::Raft { leader } => {
                 for follower in (1..=3).filter(|node| node != leader) {
-                    shop.reconnect(follower).await?;
+                    shop.door.reconnect(follower).await?;
                 }
                 shop.leader(Some(*leader)).await.map(drop)
             }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::Context as _;
 use buyers::{Plan, RunId, Shop, Tether};
 use reqwest::header::{HeaderMap, HeaderValue};
-use serde_json::{Value, json};
 use service_kit::breakpoints::Orders;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::header::BREAKPOINTS;
@@ -23,7 +22,7 @@ use tokio::process::{Child, Command};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::LOCK_TTL;
-use crate::bench::{instances_in, wait_until};
+use crate::bench::wait_until;
 
 /// With port 0, the system chooses a free one.
 const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --billing-ports=0,0 \
@@ -33,8 +32,7 @@ const TIMEOUT: Duration = Duration::from_secs(40);
 /// Dropping it kills the shop.
 pub(super) struct SeparateShop {
     process: Child,
-    shop: Shop,
-    door: Peer,
+    pub(super) door: Shop,
 }
 
 impl SeparateShop {
@@ -51,8 +49,7 @@ impl SeparateShop {
                 break url.to_owned();
             }
         };
-        let shop = Shop::new(&url)?;
-        Ok(Self { process, shop, door: Peer::new(&http_client(), "the second shop", &[url], TIMEOUT)? })
+        Ok(Self { process, door: Shop::new(&url)? })
     }
 
     pub(super) async fn stop(mut self) -> anyhow::Result<()> {
@@ -62,13 +59,13 @@ impl SeparateShop {
     /// Creates an event with one seat.
     pub(super) async fn last_seat(&self, strategy: Strategy) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: 1, storm: None, ..Plan::new(RunId::fresh(), strategy) };
-        self.shop.prepare(&plan).await?;
+        self.door.prepare(&plan).await?;
         Ok(plan)
     }
 
     /// Lets buyer 0 or 1 ask for the seat. The request is retried for this long if the lock service cannot answer.
     pub(super) async fn ask(&self, plan: &Plan, buyer: u32, retry_for: Duration) -> anyhow::Result<Buyer> {
-        let urls = instances_in(&self.topology().await?, "inventory");
+        let urls = self.door.instances("inventory").await?;
         let url =
             urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
         let inventory = Peer::new(&http_client(), "inventory", &[url], TIMEOUT)?;
@@ -91,24 +88,11 @@ impl SeparateShop {
     pub(super) async fn leader(&self, old: Option<u64>) -> anyhow::Result<u64> {
         let found = std::sync::OnceLock::new();
         let look = async || {
-            let leader = self.topology().await?["cluster"]["leader"].as_u64();
+            let leader = self.door.leader().await?;
             Ok(leader.is_some_and(|id| leader != old && found.set(id).is_ok()))
         };
         wait_until(look).await?;
         found.into_inner().context("the lock cluster has elected no leader")
-    }
-
-    pub(super) async fn isolate(&self, node: u64) -> Result<(), CallError> {
-        let call = self.door.put(format!("/v1/faults/raft.peer/{node}"));
-        call.json(&json!({ "effect": "error=503" })).retry_for::<Value>(TIMEOUT).await.map(drop)
-    }
-
-    pub(super) async fn reconnect(&self, node: u64) -> Result<(), CallError> {
-        self.door.delete(format!("/v1/faults/raft.peer/{node}")).retry_for::<Value>(TIMEOUT).await.map(drop)
-    }
-
-    async fn topology(&self) -> Result<Value, CallError> {
-        Ok(self.door.get("/v1/topology").retry_for(TIMEOUT).await?.body)
     }
 }
 

@@ -2,24 +2,25 @@
 
 use std::path::Path;
 
+use exercises::plan;
 use tokio::process::Command;
 
 use super::{TOKENS, guarded_shop, lab};
 use crate::support::AllInOne;
 
-/// Each lab, and what its block prints. The last two disturb the lock cluster. `isolation.rs` runs that of lab 13.
-const BLOCKS: [(&str, &[&str]); 12] = [
-    ("1", &["none: sold ", "raft: sold 10 of 10"]),
-    ("2", &["instances 1: held 10\n", "instances 2: held "]),
-    ("3", &["process: sold ", "raft: sold 10 of 10"]),
-    ("8", &["raft-early: sold ", "raft: sold 10 of 10"]),
-    ("12", &["none: sold 2, double_charged 1", "raft: sold 1, double_charged 0"]),
-    ("6", &["fresh: sold 1, double_charged 1", "stable: sold 1, double_charged 0"]),
-    ("9", &["ana A: 201", "ben B: 201", "ana B: 503", "ben A: 503", "raft-global 4: 201"]),
-    ("10", &["ana: 000", "ana: 201", "total: sold 1, double_charged 0"]),
-    ("11", &["ana: 201", "ben: 201"]),
+/// What the blocks print. The last two disturb the lock cluster. The block of any other lab only has to succeed.
+const BLOCKS: &[(usize, &[&str])] = &[
+    (1, &["none: sold ", "raft: sold 10 of 10"]),
+    (2, &["instances 1: held 10\n", "instances 2: held "]),
+    (3, &["process: sold ", "raft: sold 10 of 10"]),
+    (8, &["raft-early: sold ", "raft: sold 10 of 10"]),
+    (12, &["none: sold 2, double_charged 1", "raft: sold 1, double_charged 0"]),
+    (6, &["fresh: sold 1, double_charged 1", "stable: sold 1, double_charged 0"]),
+    (9, &["ana A: 201", "ben B: 201", "ana B: 503", "ben A: 503", "raft-global 4: 201"]),
+    (10, &["ana: 000", "ana: 201", "total: sold 1, double_charged 0"]),
+    (11, &["ana: 201", "ben: 201"]),
     (
-        "5",
+        5,
         &[
             "raft-unfenced, ben with delay=0s: sold 2",
             "raft-unfenced, ben with delay=7s: sold 2",
@@ -27,8 +28,8 @@ const BLOCKS: [(&str, &[&str]); 12] = [
             "raft, ben with delay=7s: sold 1",
         ],
     ),
-    ("4", &["eva: 201"]),
-    ("7", &["ana: 201", "ben: 000", "total: sold "]),
+    (4, &["eva: 201"]),
+    (7, &["ana: 201", "ben: 000", "total: sold "]),
 ];
 
 #[thorough::only]
@@ -44,7 +45,9 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
         return testkit::skip("bash and curl 7.76 or newer: apt install curl");
     }
     let (shop, url) = guarded_shop().await;
-    for (number, lines) in BLOCKS {
+    // `isolation.rs` runs the block of lab 13.
+    let others = plan::labs().filter(|lab| *lab != 13 && BLOCKS.iter().all(|(number, _)| number != lab));
+    for (number, lines) in others.map(|lab| (lab, &[][..])).chain(BLOCKS.iter().copied()) {
         // The shop has the results of the blocks before this one. None of them may be printed.
         let refused = block(number, &shop, &url).output().await.unwrap();
         let errors = String::from_utf8_lossy(&refused.stderr);
@@ -66,8 +69,8 @@ async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them
 }
 
 /// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
-pub(super) fn block(number: &str, shop: &AllInOne, url: &str) -> Command {
-    let script = String::from_utf8(lab(&[number, "--commands"]).stdout).unwrap();
+pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
+    let script = String::from_utf8(lab(&[&number.to_string(), "--commands"]).stdout).unwrap();
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
     let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
     let mut bash = Command::new("bash");

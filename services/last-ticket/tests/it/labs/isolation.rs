@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use exercises::plan::SHORT;
 use sqlx::{Connection as _, Executor as _};
 use sqlx_postgres::PgConnection;
 use tempfile::TempDir;
@@ -212,7 +213,7 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
     }
     fs::write(folder.join("workshop-progress.txt"), EARLIER).unwrap();
     let mut learner = Learner::starts_in((60, 14), folder, &[], &["--database-url", &url]);
-    learner.sees("2 de 12").await;
+    learner.sees(&format!("2 de {}", SHORT.len() - 1)).await;
     learner.enters("lab 13", "C. ").await;
     let mut screen = learner.enters("c", "").await;
     while !screen.contains("(40001)") {
@@ -228,7 +229,7 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
 async fn the_block_of_the_page_works_with_a_shop_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     let url = format!("http://127.0.0.1:{}", shop.door.ports().front_door);
-    let said = ends_with(0, &mut super::by_hand::block("13", &shop, &url)).await;
+    let said = ends_with(0, &mut super::by_hand::block(13, &shop, &url)).await;
     assert!(said.contains("transaction: sold ") && said.contains("serializable: sold 10 of 10"), "{said}");
     shop.stop().await;
 }

@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output};
 
 use exercises::Lang;
-use exercises::plan::Part;
+use exercises::plan::{self, Part};
 use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::Secret;
@@ -100,14 +100,12 @@ fn lab_1_sells_seats_twice_without_a_lock() {
     let right = if sold.parse::<u32>().unwrap() > 20 { "C: more than 20" } else { "B: 11 to 20" };
     assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
     assert!(said.contains("4 of 6 orders sell the seat twice"));
-    assert!(said.contains("last-ticket lab 2"), "the next lab is named");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
     let said = shows_its_race(&["2", "--lang", "es", "--guess", "c"]).await;
     assert!(said.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
-    assert!(said.contains("last-ticket lab 3 --lang es"), "the next lab has the same language");
 }
 
 #[thorough::only]
@@ -139,7 +137,7 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
     assert!(said.contains("checked, Ben writes first sold out ticket the token"));
     assert!(said.contains("checked, Ana writes first ticket sold out the version"));
-    assert!(said.contains("The right answer is C: both.") && said.ends_with("last-ticket exercise 3"));
+    assert!(said.contains("The right answer is C: both."));
 
     let mut tokens = Vec::new();
     for steps in said.split("The steps that the shop reported").skip(1) {
@@ -245,16 +243,14 @@ async fn lab_11_waits_for_the_session_of_a_killed_program_in_a_shop_with_tokens(
     let (shop, url) = guarded_shop().await;
     let said = shows_its_effect(&["11", "--target", &url]);
     assert!(said.contains("The right answer is B: until the session"));
-    assert!(said.contains("Next: last-ticket lab worksheet") && said.ends_with("docs/your-service.md."));
     shop.stop().await;
 }
 
 #[test]
-fn lab_12_charges_a_double_click_twice_without_the_lock_and_leads_to_lab_6() {
+fn lab_12_charges_a_double_click_twice_without_the_lock() {
     let said = shows_its_effect(&["12"]);
     assert!(said.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1"));
     assert!(said.contains("The right answer is B: 98 €."));
-    assert!(said.ends_with("Next: last-ticket exercise 5 In the plan for 90 minutes: last-ticket lab 6"));
 }
 
 #[test]
@@ -280,7 +276,7 @@ fn under_cargo_run_the_next_command_also_uses_cargo() {
 
 #[test]
 fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
-    for number in ["0", "99", "race"] {
+    for number in ["0", &(plan::labs().end() + 1).to_string(), "race"] {
         let run = lab(&[number]);
         assert_eq!(run.status.code(), Some(3), "{number}");
         let said = String::from_utf8_lossy(&run.stderr);
@@ -291,7 +287,8 @@ fn a_lab_that_does_not_exist_is_refused_before_anything_starts() {
     }
     let list = lab(&[]);
     assert_eq!(list.status.code(), Some(0));
-    assert!(String::from_utf8_lossy(&list.stdout).contains(" 13  "));
+    let list = String::from_utf8_lossy(&list.stdout);
+    assert!(plan::labs().all(|number| list.contains(&format!(" {number}  "))), "{list}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,10 +2,14 @@
 
 use std::fs::{self, File};
 
+use exercises::plan::{self, Part::Exercise};
+
 use super::learner::{Learner, folder};
-use super::workshop::{read, save, take_lab};
+use super::workshop::{STEPS, read, save, step, take_lab};
 
 const PANEL: (usize, usize) = (60, 14);
+/// How many steps of the list the panel shows at once.
+const STEPS_IN_PANEL: usize = 11;
 const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
 
 #[tokio::test]
@@ -15,8 +19,11 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
         let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang", lang]);
         learner.sees("A. Python").await;
         assert!(learner.enters("a", "→ ·  1").await.lines().nth(2).unwrap().contains("·  2"));
-        learner.enters("m", "· 21").await;
-        for lab in 1..=13 {
+        for _ in 2..STEPS.div_ceil(STEPS_IN_PANEL) {
+            learner.enters("m", "").await;
+        }
+        learner.enters("m", &format!("· {STEPS}")).await;
+        for lab in plan::labs() {
             let question = learner.enters(&format!("lab {lab}"), "B. ").await;
             assert!(!question.contains("[m]"), "{question}");
             learner.enters("l", "→").await;
@@ -36,7 +43,7 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
             assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
             learner.enters("l", "→").await;
         }
-        learner.enters("21", ".md").await;
+        learner.enters(&STEPS.to_string(), ".md").await;
     }
 }
 
@@ -60,7 +67,7 @@ async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
     fs::write(&file, "print('one')").unwrap();
     let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--language=py"]);
     learner.sees("").await;
-    learner.enters("4", "| one").await;
+    learner.enters(&step(Exercise(1)).to_string(), "| one").await;
     learner.enters("h", "Hint 1 of 3").await;
 
     fs::write(&new, "print('two')").unwrap();
@@ -79,10 +86,10 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
     let greeting = learner.sees("Type A or B").await;
     assert!(greeting.contains("\n  my-workshop\n") && !greeting.contains("Rust"), "{greeting}");
     learner.enters("a", "").await;
-    learner.enters("4", "Edit my-workshop/01-race.py").await;
+    learner.enters(&step(Exercise(1)).to_string(), "Edit my-workshop/01-race.py").await;
     assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
     learner.enters("l", "").await;
-    learner.enters("21", "my-workshop/my-service.md").await;
+    learner.enters(&STEPS.to_string(), "my-workshop/my-service.md").await;
     assert!(read(folder, "my-service.md").contains("\ndocker compose run --rm workshop loadtest race"));
     learner.types("q\n").await;
     assert!(learner.ends_with(0).await.ends_with("  docker compose run --rm workshop\r\n"));

@@ -4,15 +4,25 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use exercises::plan::Part::{self, Exercise, Lab};
+use exercises::plan::{SHORT, WHOLE};
 use testkit::eventually;
 
 use super::learner::{Learner, SOON, folder};
 
+pub(super) const STEPS: usize = WHOLE.len();
+/// Each step but the worksheet can get a tick.
+const TICKS: usize = STEPS - 1;
 const PROGRESS: &str = "workshop-progress.txt";
 const CTRL_C: &str = "\x03";
 const END_OF_INPUT: &str = "\x04";
 const ENDLESS: &str =
     "import os, time\nopen('pids', 'a').write(f'{os.getpid()} ')\nwhile True: time.sleep(1)";
+
+/// Returns the number of a part in the list of the whole plan.
+pub(super) fn step(part: Part) -> usize {
+    WHOLE.iter().position(|it| *it == part).unwrap() + 1
+}
 
 pub(super) fn read(folder: &Path, file: &str) -> String {
     fs::read_to_string(folder.join(file)).unwrap_or_default()
@@ -56,13 +66,15 @@ async fn walk(locale: &str, taken: &[usize], [question, lab, not_yet, solved]: [
     let mut learner = Learner::starts(folder, locale, &[]);
     learner.sees(question).await;
     learner.enters("a", "→ ·  1").await;
-    for (labs, exercise, exit, step) in [
-        (&[1, 2, 3][..], "01-race", "q\n", 4),
-        (&[13, 8], "02-released-early", CTRL_C, 7),
-        (&[4, 5], "03-paused-holder", END_OF_INPUT, 10),
+    let mut parts = WHOLE.iter();
+    for (step, exercise, exit) in [
+        (step(Exercise(1)), "01-race", "q\n"),
+        (step(Exercise(2)), "02-released-early", CTRL_C),
+        (step(Exercise(3)), "03-paused-holder", END_OF_INPUT),
     ] {
         let mut screen = learner.enters("", "").await;
-        for (number, guess) in labs.iter().zip(["C", "b", "2"]) {
+        let mut guesses = ["C", "b", "2"].into_iter().cycle();
+        while let (Some(Lab(number)), Some(guess)) = (parts.next(), guesses.next()) {
             assert!(screen.contains(&format!("{lab} {number} ·")), "{screen}");
             screen = match taken.contains(number) {
                 true => take_lab(&mut learner, folder, *number, guess).await,
@@ -99,23 +111,27 @@ async fn an_empty_folder_leads_to_the_third_solved_exercise_in_spanish() {
 async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     let Some(folder) = folder() else { return };
     let folder = folder.path();
+    let heading = |step: usize| format!("paso {step} de {STEPS}");
     let mut learner = Learner::starts(folder, "es_MX", &[]);
     learner.sees("JavaScript (necesita node").await;
     learner.enters("d", "A, B o C").await;
-    learner.enters("js", "0 de 20").await;
-    learner.enters("22", "no tiene ese paso").await;
+    learner.enters("js", &format!("0 de {TICKS}")).await;
+    learner.enters(&(STEPS + 1).to_string(), "no tiene ese paso").await;
     learner.enters("Lab 12", "B. 98 €").await;
     learner.enters("x", "Escribe la letra").await;
-    let exercise = take_lab(&mut learner, folder, 12, "b").await;
+    let next = take_lab(&mut learner, folder, 12, "b").await;
+    assert!(next.contains(&heading(step(Lab(12)) + 1)), "{next}");
+    learner.enters("l", "→").await;
+    let exercise = learner.enters("ejercicio 5", "").await;
     assert!(exercise.contains("Instala Node.js") && exercise.contains("--language"), "{exercise}");
-    learner.enters("s", "paso 14 de 21").await;
-    learner.enters("<", "paso 13 de 21").await;
+    learner.enters("s", &heading(step(Exercise(5)) + 1)).await;
+    learner.enters("<", &heading(step(Exercise(5)))).await;
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
     let done = usize::from(read(folder, PROGRESS).contains("done: lab 12\n"));
-    learner.enters("l", &format!("{done} de 20")).await;
-    learner.enters("Paso 21", &format!("pendientes: {}", 20 - done)).await;
+    learner.enters("l", &format!("{done} de {TICKS}")).await;
+    learner.enters(&format!("Paso {STEPS}"), &format!("pendientes: {}", TICKS - done)).await;
     assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
-    learner.enters("", "paso 1 de 21").await;
+    learner.enters("", &heading(1)).await;
 
     assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("already running"));
 }
@@ -128,7 +144,8 @@ async fn a_save_replaces_an_endless_program_and_the_tick_follows_the_verdict() {
     solve(folder, "01-race");
     learner.sees("solved:").await;
     programs_end(folder).await;
-    assert!(read(folder, PROGRESS).ends_with("at: lab 13\ndone: exercise 1\n"));
+    let Lab(next) = WHOLE[step(Exercise(1))] else { panic!("a lab follows exercise 1") };
+    assert!(read(folder, PROGRESS).ends_with(&format!("at: lab {next}\ndone: exercise 1\n")));
 
     save(folder, "01-race.py", "(");
     learner.sees("for your earlier solution").await;
@@ -179,7 +196,7 @@ async fn starts_an_endless_program(folder: &Path) -> Learner {
     save(folder, "01-race.py", ENDLESS);
     let mut learner = Learner::starts(folder, "C", &["--language", "python"]);
     learner.sees("start step 1").await;
-    learner.types("4\n").await;
+    learner.types(&format!("{}\n", step(Exercise(1)))).await;
     eventually(SOON, "a program", async || read(folder, "pids").contains(' ').then_some(())).await;
     learner
 }
@@ -201,7 +218,7 @@ async fn a_damaged_progress_file_loses_no_code_and_no_readable_line() {
     learner.sees("was damaged").await;
     learner.types("\n").await;
     learner.sees("which language").await;
-    learner.enters("1", "✓  2").await;
+    learner.enters("1", &format!("✓ {:>2}", step(Lab(2)))).await;
     learner.enters("", "not yet:").await;
     assert_eq!(read(folder, "01-race.py"), "# mine");
     assert_eq!(fs::read(folder.join("workshop-progress.damaged.txt")).unwrap(), damaged);
@@ -217,15 +234,16 @@ async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_fla
     fs::rename(folder.join("my-workshop"), folder.join("shop.py")).unwrap();
     let mut learner = Learner::starts(folder, "C", &["--lang=es", "--language=py", "--plan=short"]);
     learner.sees("").await;
-    learner.enters("4", "Abre my-workshop/01-race.py").await;
-    assert!(without_a_terminal(folder).contains("0 de 12"));
+    learner.enters("ejercicio 1", "Abre my-workshop/01-race.py").await;
+    assert!(without_a_terminal(folder).contains(&format!("0 de {}", SHORT.len() - 1)));
 }
 
 #[test]
 fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let said = without_a_terminal(folder.path());
-    assert!(said.contains("0 of 20") && said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
+    assert!(said.contains(&format!("0 of {TICKS}")), "{said}");
+    assert!(said.ends_with(" lab 1\n") && !said.contains('\x1b'), "{said}");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
 }
 

@@ -217,7 +217,7 @@ export default {
       question: "Where to go next", line: "The README leads to all three.",
       list: [
         ["Choose the order yourself", "“Explore”, at the top of this page, has all the switches."],
-        ["Fix a race in your own language", "The workshop has thirteen labs and seven exercises."],
+        ["Fix a race in your own language", "The workshop has short labs and seven exercises."],
         ["Test your own shop", "The load test sends concurrent buyers, and counts the tickets."],
       ],
       notes: "All that you have seen runs on one computer. To continue, run “cargo run -- lab 1”, or read docs/your-service.md.",

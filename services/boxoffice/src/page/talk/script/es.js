@@ -217,7 +217,7 @@ export default {
       question: "Por dónde seguir", line: "El README lleva a los tres.",
       list: [
         ["Elige tú el orden", "«Explorar», arriba en esta página, tiene todos los controles."],
-        ["Arregla una carrera en tu lenguaje", "El taller tiene trece laboratorios y siete ejercicios."],
+        ["Arregla una carrera en tu lenguaje", "El taller tiene laboratorios breves y siete ejercicios."],
         ["Prueba tu propia tienda", "La prueba de carga envía compradores a la vez y cuenta los boletos."],
       ],
       notes: "Todo lo que viste funciona en una sola computadora. Para seguir, ejecuta «cargo run -- lab 1» o lee docs/your-service.md.",

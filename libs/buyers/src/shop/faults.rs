@@ -1,0 +1,38 @@
+//! The requests that disturb the shop on purpose: faults and breakpoints.
+
+use reqwest::Method;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use service_kit::breakpoints::Orders;
+use ticketing_types::stepping::Step;
+
+use super::{Shop, ShopError};
+
+impl Shop {
+    /// Returns the fault points, with their counts summed over all instances.
+    pub async fn faults(&self) -> Result<Value, ShopError> {
+        self.get("reading the faults", "/v1/faults").await
+    }
+
+    /// Whether the shop says that it has no faults. It then ignores the fault of a purchase.
+    pub async fn ignores_faults(&self) -> bool {
+        self.faults().await.is_ok_and(|faults| faults["enabled"] == false)
+    }
+
+    /// Arms a fault point in all instances, with an effect such as `delay=30ms`.
+    pub async fn arm(&self, point: &str, effect: &str) -> Result<(), ShopError> {
+        let request = self.request(Method::PUT, &format!("/v1/faults/{point}"));
+        self.send::<IgnoredAny>("setting a fault", request.json(&json!({ "effect": effect }))).await.map(drop)
+    }
+
+    /// Ends the fault at this point.
+    pub async fn disarm(&self, point: &str) -> Result<(), ShopError> {
+        self.send("ending a fault", self.request(Method::DELETE, &format!("/v1/faults/{point}"))).await
+    }
+
+    /// Sends the orders for the request with these breakpoints. Returns the step behind which it waits, if it does.
+    pub async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
+        let request = self.request(Method::PUT, &format!("/v1/breakpoints/{name}"));
+        self.send("setting a breakpoint", request.json(orders)).await
+    }
+}
