@@ -1,6 +1,7 @@
 //! Helpers for the tests of all crates. They panic to fail a test.
 //!
 //! * [`eventually`] waits for a condition instead of sleeping.
+//! * [`send`] sends a request, and returns its [`Reply`].
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
 //! * [`for_each_engine!`] runs a test on SQLite and on PostgreSQL ([`TestDb`]).
@@ -30,6 +31,7 @@ mod outputs;
 mod plans;
 mod program;
 mod replication;
+mod reply;
 mod sample;
 mod server;
 mod skip;
@@ -47,6 +49,7 @@ pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use plans::{EXPLAIN_PREPARED, looks_up_by};
 pub use program::{Program, binary, free_ports};
+pub use reply::{Reply, send, try_send};
 pub use sample::sample;
 pub use skip::{skip, skip_on_this_system};
 pub use wall_clock::WallClock;

@@ -17,13 +17,13 @@ testkit::for_each_engine! {
                 |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "stable");
             let authorized = headers(world.put(&id, card)).answer().await;
             assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
-            assert_eq!(authorized.payment_status(), "authorized");
+            assert_eq!(authorized.state(), "authorized");
             let again = headers(world.put(&id, card)).answer().await;
             assert_eq!(again.status, 200, "{id}: {again:?}");
             for _ in 0..2 {
                 let captured = headers(world.capture(&id)).answer().await;
                 assert_eq!(captured.status, 200, "{id}: {captured:?}");
-                assert_eq!(captured.payment_status(), "captured");
+                assert_eq!(captured.state(), "captured");
             }
             assert_eq!(world.ledger(&id).await, ONCE, "{id}");
         }))
@@ -50,11 +50,11 @@ testkit::for_each_engine! {
             let id = format!("{strategy}-declined");
             for _ in 0..2 {
                 let declined = world.put(&id, "card_declined").header("lock-strategy", strategy).answer().await;
-                assert_eq!(declined.problem(), (402, "payment-declined"), "{strategy}");
+                assert_eq!(declined.outcome(), (402, "payment-declined"), "{strategy}");
             }
             let captured = world.capture(&id).header("lock-strategy", strategy).answer().await;
-            assert_eq!(captured.problem(), (402, "payment-declined"));
-            assert_eq!(world.get(&id).await.payment_status(), "declined");
+            assert_eq!(captured.outcome(), (402, "payment-declined"));
+            assert_eq!(world.get(&id).await.state(), "declined");
             assert_eq!(world.ledger(&id).await, Totals::default());
         }
         world.stop().await;

@@ -32,24 +32,24 @@ async fn bad_input_is_refused_and_nothing_is_charged() {
     ];
     for (body, pointer) in bad_payments {
         let answer = world.call(Method::PUT, "/v1/payments/p-1").json(&body).answer().await;
-        assert_eq!(answer.problem(), (400, "invalid-request"), "{body}");
+        assert_eq!(answer.outcome(), (400, "invalid-request"), "{body}");
         assert_eq!(answer.body["errors"][0]["pointer"], pointer, "{body}");
     }
 
     let put = |path: &str| world.call(Method::PUT, path);
     let unknown_strategy = world.put("p-1", "card_ok").header("lock-strategy", "mutex").answer().await;
-    assert_eq!(unknown_strategy.problem(), (400, "unknown-strategy"));
+    assert_eq!(unknown_strategy.outcome(), (400, "unknown-strategy"));
     assert!(
         unknown_strategy.body["known"].as_array().is_some_and(|known| known.len() == Strategy::ALL.len())
     );
     let bad_key = world.put("p-1", "card_ok").header("payment-key", "rusty").answer().await;
-    assert_eq!(bad_key.problem(), (400, "invalid-request"));
+    assert_eq!(bad_key.outcome(), (400, "invalid-request"));
     let bad_id = put("/v1/payments/P%201").json(&payment("card_ok")).answer().await;
-    assert_eq!(bad_id.problem(), (400, "invalid-request"));
+    assert_eq!(bad_id.outcome(), (400, "invalid-request"));
     let broken = put("/v1/payments/p-1").header("content-type", "application/json").body("{").answer().await;
-    assert_eq!(broken.problem(), (400, "invalid-request"));
+    assert_eq!(broken.outcome(), (400, "invalid-request"));
     let no_type = put("/v1/payments/p-1").body("{}").answer().await;
-    assert_eq!(no_type.problem(), (415, "unsupported-media-type"));
+    assert_eq!(no_type.outcome(), (415, "unsupported-media-type"));
     let long = "x".repeat(1_000_000);
     let too_long = put("/v1/payments/p-1").json(&with("buyer", json!(long))).answer().await;
     assert_eq!(too_long.status, 413);
@@ -64,14 +64,14 @@ async fn bad_input_is_refused_and_nothing_is_charged() {
     ] {
         let call = world.call(Method::POST, "/v1/payments/p-1/refunds");
         let answer = call.json(&body).answer().await;
-        assert_eq!(answer.problem(), (400, "invalid-request"), "{body}");
+        assert_eq!(answer.outcome(), (400, "invalid-request"), "{body}");
         assert_eq!(answer.body["errors"][0]["pointer"], pointer, "{body}");
     }
     let ids: Vec<_> = (0..1001).map(|n| format!("p-{n}")).collect();
     let call = world.call(Method::POST, "/v1/audit-records").json(&json!({"payment_ids": ids}));
-    assert_eq!(call.answer().await.problem(), (400, "invalid-request"));
+    assert_eq!(call.answer().await.outcome(), (400, "invalid-request"));
 
-    assert_eq!(world.get("p-1").await.problem(), (404, "payment-not-found"));
+    assert_eq!(world.get("p-1").await.outcome(), (404, "payment-not-found"));
     assert_eq!(world.ledger("p-1").await, Totals::default());
     world.stop().await;
 }

@@ -10,15 +10,15 @@ testkit::for_each_engine! {
     async fn a_payment_goes_from_authorized_to_captured(db: TestDb) {
         let world = World::start(&db).await;
         let call = |call: reqwest::RequestBuilder| call.header("lock-strategy", "atomic");
-        assert_eq!(world.get("p-1").await.problem(), (404, "payment-not-found"));
+        assert_eq!(world.get("p-1").await.outcome(), (404, "payment-not-found"));
         let authorized = call(world.put("p-1", "card_ok")).answer().await;
         assert_eq!(authorized.status, 201);
         assert_eq!(authorized.body["amount"], eur(500));
         assert_eq!(authorized.body["buyer"], "alice");
-        assert_eq!(world.get("p-1").await.payment_status(), "authorized");
-        assert_eq!(call(world.capture("p-1")).answer().await.payment_status(), "captured");
-        assert_eq!(world.get("p-1").await.payment_status(), "captured");
-        assert_eq!(call(world.put("p-1", "card_ok")).answer().await.payment_status(), "captured");
+        assert_eq!(world.get("p-1").await.state(), "authorized");
+        assert_eq!(call(world.capture("p-1")).answer().await.state(), "captured");
+        assert_eq!(world.get("p-1").await.state(), "captured");
+        assert_eq!(call(world.put("p-1", "card_ok")).answer().await.state(), "captured");
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
     }
@@ -36,7 +36,7 @@ testkit::for_each_engine! {
         assert_eq!(captured, ["p-1", "p-2"]);
         assert_eq!(capture().await, json!({"payment_ids": []}), "they are captured already");
         for id in ["p-1", "p-2"] {
-            assert_eq!(world.get(id).await.payment_status(), "captured");
+            assert_eq!(world.get(id).await.state(), "captured");
             assert_eq!(world.ledger(id).await, ONCE);
         }
         assert_eq!(world.ledger("p-void").await.captures, 0);
@@ -50,10 +50,10 @@ testkit::for_each_engine! {
         assert_eq!(world.put("p-3", "card_ok").header("lock-strategy", "atomic").answer().await.status, 201);
         world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
         let lost = world.call(Method::POST, "/v1/captures").json(&json!({"payment_ids": ["p-3"]})).answer().await;
-        assert_eq!(lost.problem(), (503, "payment-unknown"));
+        assert_eq!(lost.outcome(), (503, "payment-unknown"));
         world.gateway_fault("gateway.after-charge", None).await;
         let captured = world.capture("p-3").header("lock-strategy", "atomic").final_answer().await;
-        assert_eq!((captured.payment_status(), world.ledger("p-3").await), ("captured", ONCE));
+        assert_eq!((captured.state(), world.ledger("p-3").await), ("captured", ONCE));
         world.stop().await;
     }
 
@@ -69,7 +69,7 @@ testkit::for_each_engine! {
         ];
         for body in other {
             let answer = call(world.put("p-1", "card_ok")).json(&body).answer().await;
-            assert_eq!(answer.problem(), (422, "payment-mismatch"), "{body}");
+            assert_eq!(answer.outcome(), (422, "payment-mismatch"), "{body}");
         }
         assert_eq!(world.ledger("p-1").await.authorizations, 1);
         world.stop().await;
@@ -81,10 +81,10 @@ testkit::for_each_engine! {
         assert_eq!(call(world.put("p-1", "card_ok")).answer().await.status, 201);
         for _ in 0..2 {
             let voided = call(world.void("p-1")).answer().await;
-            assert_eq!((voided.status.as_u16(), voided.payment_status()), (200, "voided"));
+            assert_eq!((voided.status, voided.state()), (200, "voided"));
         }
-        assert_eq!(call(world.put("p-1", "card_ok")).answer().await.problem(), (409, "payment-voided"));
-        assert_eq!(call(world.capture("p-1")).answer().await.problem(), (409, "payment-voided"));
+        assert_eq!(call(world.put("p-1", "card_ok")).answer().await.outcome(), (409, "payment-voided"));
+        assert_eq!(call(world.capture("p-1")).answer().await.outcome(), (409, "payment-voided"));
         assert_eq!(world.ledger("p-1").await.captures, 0);
         world.stop().await;
     }
@@ -94,8 +94,8 @@ testkit::for_each_engine! {
         for strategy in ["none", "process", "optimistic", "atomic"] {
             let id = format!("p-{strategy}");
             let call = |call: reqwest::RequestBuilder| call.header("lock-strategy", strategy);
-            assert_eq!(call(world.void(&id)).answer().await.payment_status(), "voided");
-            assert_eq!(call(world.put(&id, "card_ok")).answer().await.problem(), (409, "payment-voided"));
+            assert_eq!(call(world.void(&id)).answer().await.state(), "voided");
+            assert_eq!(call(world.put(&id, "card_ok")).answer().await.outcome(), (409, "payment-voided"));
             assert_eq!(call(world.void(&id)).answer().await.status, 200);
             assert_eq!(world.ledger(&id).await, Totals::default());
             let view = world.get(&id).await;
@@ -108,8 +108,8 @@ testkit::for_each_engine! {
         let world = World::start(&db).await;
         world.captured("p-1").await;
         let voided = world.void("p-1").header("lock-strategy", "atomic").answer().await;
-        assert_eq!(voided.problem(), (409, "payment-captured"));
-        assert_eq!(world.capture("p-2").header("lock-strategy", "atomic").answer().await.problem().0, 404);
+        assert_eq!(voided.outcome(), (409, "payment-captured"));
+        assert_eq!(world.capture("p-2").header("lock-strategy", "atomic").answer().await.outcome().0, 404);
         world.stop().await;
     }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::RequestBuilder;
-use testkit::{Breakpoint, TestDb};
+use testkit::{Breakpoint, Reply, TestDb};
 
-use crate::support::{Answer, Ask, ONCE, World};
+use crate::support::{Ask, ONCE, World};
 
 /// The fault point between the read and the write.
 const SECTION: &str = "billing.critical-section";
@@ -25,12 +25,9 @@ async fn thirty_of_each(world: &World, id: &str, strategies: &[&str]) {
     let puts = join_all((0..30).map(|at| call(at, world.put(id, "card_ok")))).await;
     let created = puts.iter().filter(|answer| answer.status == 201).count();
     assert_eq!(created, 1, "{strategies:?}: one of them authorized it");
-    assert!(puts.iter().all(|answer| answer.status.is_success()), "{strategies:?}: {puts:?}");
+    assert!(puts.iter().all(|answer| answer.is_success()), "{strategies:?}: {puts:?}");
     let captures = join_all((0..30).map(|at| call(at, world.capture(id)))).await;
-    assert!(
-        captures.iter().all(|answer| answer.payment_status() == "captured"),
-        "{strategies:?}: {captures:?}"
-    );
+    assert!(captures.iter().all(|answer| answer.state() == "captured"), "{strategies:?}: {captures:?}");
     assert_eq!(world.ledger(id).await, ONCE, "{strategies:?}");
 }
 
@@ -53,9 +50,9 @@ testkit::for_each_engine! {
             // Fresh keys, so that the gateway does not recognise the second charge.
             let call = |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
             let puts = thirty_with_two_inside(&world, || call(world.put(strategy, "card_ok"))).await;
-            assert!(puts.iter().all(|answer| answer.status.is_success()), "{puts:?}");
+            assert!(puts.iter().all(|answer| answer.is_success()), "{puts:?}");
             let captures = thirty_with_two_inside(&world, || call(world.capture(strategy))).await;
-            assert!(captures.iter().all(|answer| answer.status.is_success()), "{captures:?}");
+            assert!(captures.iter().all(|answer| answer.is_success()), "{captures:?}");
             let totals = world.ledger(strategy).await;
             assert!(totals.authorizations > 1 && totals.captures == 1, "{strategy}: {totals:?}");
         }
@@ -68,7 +65,7 @@ testkit::for_each_engine! {
         assert_eq!(answer.status, 201, "{answer:?}");
         assert_eq!(answer.headers["charge-strategy"], "unique");
         let unknown = world.put("p-2", "card_ok").header("charge-strategy", "etcd").answer().await;
-        assert_eq!(unknown.problem(), (400, "unknown-strategy"));
+        assert_eq!(unknown.outcome(), (400, "unknown-strategy"));
         world.stop().await;
     }
 
@@ -80,8 +77,8 @@ testkit::for_each_engine! {
                 let call = |call: RequestBuilder| call.header("lock-strategy", strategy).final_answer();
                 let (authorized, voided) = futures::join!(call(world.put(&id, "card_ok")), call(world.void(&id)));
                 assert_eq!(voided.status, 200, "{voided:?}");
-                assert!([201, 409].contains(&authorized.status.as_u16()), "{authorized:?}");
-                assert_eq!(call(world.capture(&id)).await.problem(), (409, "payment-voided"));
+                assert!([201, 409].contains(&authorized.status), "{authorized:?}");
+                assert_eq!(call(world.capture(&id)).await.outcome(), (409, "payment-voided"));
                 assert_eq!(world.ledger(&id).await.captures, 0);
             }
         }
@@ -105,16 +102,16 @@ testkit::for_each_engine! {
         tokio::time::sleep(Duration::from_millis(200)).await;
         captures_stop.release().await;
         let (void, capture) = (void.await.expect("no panic"), capture.await.expect("no panic"));
-        assert_eq!(capture.payment_status(), "captured", "{capture:?}");
-        assert_eq!(void.problem(), (409, "payment-captured"));
-        assert_eq!(world.get("p-1").await.payment_status(), "captured");
+        assert_eq!(capture.state(), "captured", "{capture:?}");
+        assert_eq!(void.outcome(), (409, "payment-captured"));
+        assert_eq!(world.get("p-1").await.state(), "captured");
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
     }
 }
 
 /// Sends a request thirty times. The first two wait for each other between their read and their write.
-async fn thirty_with_two_inside(world: &World, request: impl Fn() -> RequestBuilder) -> Vec<Answer> {
+async fn thirty_with_two_inside(world: &World, request: impl Fn() -> RequestBuilder) -> Vec<Reply> {
     let stop = Breakpoint::at(&world.urls, SECTION).await;
     let answers: Vec<_> = (0..30).map(|_| stop.holds(request()).final_answer()).collect();
     let both_write = async {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use reqwest::RequestBuilder;
 use testkit::{Breakpoint, TestDb, break_commits, mend_commits};
 
-use crate::support::{Ask, ONCE, SOON, World};
+use crate::support::{Ask, ONCE, SOON, World, is_busy};
 
 fn atomic(call: RequestBuilder) -> RequestBuilder {
     call.header("lock-strategy", "atomic")
@@ -19,18 +19,18 @@ testkit::for_each_engine! {
             let call = |call: RequestBuilder| call.header("lock-strategy", strategy).answer();
             world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
             let unknown = call(world.put(&id, "card_ok")).await;
-            assert_eq!(unknown.problem(), (503, "payment-unknown"), "{strategy}");
+            assert_eq!(unknown.outcome(), (503, "payment-unknown"), "{strategy}");
             assert!(unknown.headers.contains_key("retry-after"));
-            assert_eq!(world.get(&id).await.payment_status(), "authorizing");
-            assert_eq!(call(world.capture(&id)).await.problem(), (409, "payment-not-authorized"));
+            assert_eq!(world.get(&id).await.state(), "authorizing");
+            assert_eq!(call(world.capture(&id)).await.outcome(), (409, "payment-not-authorized"));
             world.gateway_fault("gateway.after-charge", None).await;
             assert_eq!(call(world.put(&id, "card_ok")).await.status, 201);
 
             world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
-            assert_eq!(call(world.capture(&id)).await.problem(), (503, "payment-unknown"));
-            assert_eq!(world.get(&id).await.payment_status(), "authorized", "the capture is not known yet");
+            assert_eq!(call(world.capture(&id)).await.outcome(), (503, "payment-unknown"));
+            assert_eq!(world.get(&id).await.state(), "authorized", "the capture is not known yet");
             world.gateway_fault("gateway.after-charge", None).await;
-            assert_eq!(call(world.capture(&id)).await.payment_status(), "captured");
+            assert_eq!(call(world.capture(&id)).await.state(), "captured");
             assert_eq!(world.ledger(&id).await, ONCE, "{strategy}");
         }
         world.stop().await;
@@ -45,7 +45,7 @@ testkit::for_each_engine! {
         assert_eq!(crash(world.put("p-1", "card_ok"), "after-authorize").await.status, 500);
         assert_eq!(process(world.put("p-1", "card_ok")).answer().await.status, 200);
         assert_eq!(crash(world.capture("p-1"), "after-capture").await.status, 500);
-        assert_eq!(process(world.capture("p-1")).answer().await.payment_status(), "captured");
+        assert_eq!(process(world.capture("p-1")).answer().await.state(), "captured");
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
     }
@@ -69,7 +69,7 @@ testkit::for_each_engine! {
         world.gateway_fault("gateway.after-charge", None).await;
 
         for (id, status) in [("p-auth", "authorized"), ("p-dec", "declined"), ("p-cap", "captured")] {
-            let settled = async || (world.get(id).await.payment_status() == status).then_some(());
+            let settled = async || (world.get(id).await.state() == status).then_some(());
             testkit::eventually(SOON, &format!("{id} to be {status}"), settled).await;
         }
         let voided = async || {
@@ -128,7 +128,7 @@ testkit::for_each_engine! {
         world.gateway_refuses("p-stuck").await;
         let refunded = async || (world.ledger("p-ref").await.refunded_minor == 200).then_some(());
         testkit::eventually(SOON, "the refund of another payment", refunded).await;
-        assert_eq!(world.get("p-stuck").await.payment_status(), "authorizing");
+        assert_eq!(world.get("p-stuck").await.state(), "authorizing");
         world.stop().await;
     }
 
@@ -136,10 +136,10 @@ testkit::for_each_engine! {
         let world = World::start(&db).await;
         assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
         world.gateway_fault("gateway.after-charge", Some("drop-reply")).await;
-        assert_eq!(atomic(world.capture("p-1")).answer().await.problem(), (503, "payment-unknown"));
+        assert_eq!(atomic(world.capture("p-1")).answer().await.outcome(), (503, "payment-unknown"));
         world.gateway_fault("gateway.after-charge", None).await;
-        assert_eq!(atomic(world.void("p-1")).answer().await.problem(), (409, "payment-captured"));
-        assert_eq!(world.get("p-1").await.payment_status(), "captured");
+        assert_eq!(atomic(world.void("p-1")).answer().await.outcome(), (409, "payment-captured"));
+        assert_eq!(world.get("p-1").await.state(), "captured");
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
     }
@@ -159,8 +159,8 @@ testkit::for_each_engine! {
         });
         let captured = world.http.post(format!("{}/v1/captures", world.gateway_url)).json(&capture).answer().await;
         assert_eq!(captured.status, 201);
-        assert_eq!(world.void("p-1").answer().await.problem(), (409, "payment-captured"));
-        let captured = async || (world.get("p-1").await.payment_status() == "captured").then_some(());
+        assert_eq!(world.void("p-1").answer().await.outcome(), (409, "payment-captured"));
+        let captured = async || (world.get("p-1").await.state() == "captured").then_some(());
         testkit::eventually(SOON, "the capture to be recorded", captured).await;
         assert_eq!(world.ledger("p-1").await, ONCE);
         world.stop().await;
@@ -186,7 +186,7 @@ testkit::for_each_engine! {
         })
         .await;
         for id in ["p-0", "p-65"] {
-            let authorized = async || (world.get(id).await.payment_status() == "authorized").then_some(());
+            let authorized = async || (world.get(id).await.state() == "authorized").then_some(());
             testkit::eventually(SOON, &format!("{id} to be authorized"), authorized).await;
         }
         let refunded = async || (world.ledger("p-ref").await.refunded_minor == 200).then_some(());
@@ -204,7 +204,7 @@ testkit::for_each_engine! {
         // The pause only gives a wrong instance time to drop the charge.
         tokio::time::sleep(Duration::from_millis(200)).await;
         stop.release().await;
-        let authorized = async || (world.get("p-1").await.payment_status() == "authorized").then_some(());
+        let authorized = async || (world.get("p-1").await.state() == "authorized").then_some(());
         testkit::eventually(SOON, "the charge to be recorded", authorized).await;
         assert_eq!(world.ledger("p-1").await.authorizations, 1);
         world.stop().await;
@@ -223,17 +223,17 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_a
     break_commits(&url, "payment").await;
     for call in [atomic(world.put("p-1", "card_ok")), world.refund("p-ref", "r-1", 200)] {
         let unknown = call.answer().await;
-        assert_eq!(unknown.problem(), (503, "outcome-unknown"), "{unknown:?}");
-        assert!(unknown.is_busy());
+        assert_eq!(unknown.outcome(), (503, "outcome-unknown"), "{unknown:?}");
+        assert!(is_busy(&unknown));
     }
     mend_commits(&url, "payment").await;
     assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
     assert_eq!(world.refund("p-ref", "r-1", 200).answer().await.status, 201);
 
     break_commits(&url, "payment").await;
-    assert_eq!(atomic(world.capture("p-1")).answer().await.problem(), (503, "outcome-unknown"));
+    assert_eq!(atomic(world.capture("p-1")).answer().await.outcome(), (503, "outcome-unknown"));
     mend_commits(&url, "payment").await;
-    assert_eq!(atomic(world.capture("p-1")).answer().await.payment_status(), "captured");
+    assert_eq!(atomic(world.capture("p-1")).answer().await.state(), "captured");
     assert_eq!(world.ledger("p-1").await, ONCE);
     world.stop().await;
 }
@@ -247,9 +247,9 @@ async fn a_gateway_that_reads_an_old_ledger_does_not_void_a_payment() {
     assert_eq!(atomic(world.put("p-1", "card_ok")).answer().await.status, 201);
 
     edit("update entry set reference = 'not-visible'").await;
-    assert_eq!(atomic(world.capture("p-1")).answer().await.problem(), (503, "payment-unknown"));
+    assert_eq!(atomic(world.capture("p-1")).answer().await.outcome(), (503, "payment-unknown"));
     edit("update entry set reference = 'p-1'").await;
-    assert_eq!(atomic(world.capture("p-1")).final_answer().await.payment_status(), "captured");
+    assert_eq!(atomic(world.capture("p-1")).final_answer().await.state(), "captured");
     assert_eq!(world.ledger("p-1").await, ONCE);
     world.stop().await;
 }

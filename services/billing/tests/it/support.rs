@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use billing::Config;
-use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::TestDb;
+use testkit::{Reply, TestDb, send};
 use tokio_util::sync::CancellationToken;
 
 /// Longest wait for anything that should happen soon.
@@ -91,7 +91,7 @@ impl World {
         self.call(Method::POST, &format!("/v1/payments/{id}/refunds")).json(&body)
     }
 
-    pub(crate) async fn get(&self, id: &str) -> Answer {
+    pub(crate) async fn get(&self, id: &str) -> Reply {
         self.call(Method::GET, &format!("/v1/payments/{id}")).answer().await
     }
 
@@ -151,55 +151,28 @@ pub(crate) struct Totals {
 pub(crate) const ONCE: Totals =
     Totals { authorizations: 1, captures: 1, captured_minor: 500, refunded_minor: 0 };
 
-/// An answer, read to its end.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: reqwest::header::HeaderMap,
-    pub(crate) body: Value,
-}
-
-impl Answer {
-    async fn read(response: Response) -> Self {
-        let (status, headers) = (response.status(), response.headers().clone());
-        let body = response.json().await.expect("a JSON body");
-        Self { status, headers, body }
-    }
-
-    /// (status, slug of the problem).
-    pub(crate) fn problem(&self) -> (u16, &str) {
-        let kind = self.body["type"].as_str().unwrap_or_default();
-        (self.status.as_u16(), kind.trim_start_matches("/problems/"))
-    }
-
-    /// 503 with `Retry-After`: to be asked again.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.status == 503 && self.headers.contains_key("retry-after")
-    }
-
-    /// The payment's status.
-    pub(crate) fn payment_status(&self) -> &str {
-        self.body["status"].as_str().unwrap_or_default()
-    }
+/// Whether this is a 503 with `Retry-After`.
+pub(crate) fn is_busy(answer: &Reply) -> bool {
+    answer.status == 503 && answer.headers.contains_key("retry-after")
 }
 
 pub(crate) trait Ask {
     /// For calls whose answer must come.
-    async fn answer(self) -> Answer;
+    async fn answer(self) -> Reply;
     /// As a patient caller: 503 is asked again.
-    async fn final_answer(self) -> Answer;
+    async fn final_answer(self) -> Reply;
 }
 
 impl Ask for RequestBuilder {
-    async fn answer(self) -> Answer {
-        Answer::read(self.send().await.expect("an answer")).await
+    async fn answer(self) -> Reply {
+        send(self).await.has_json()
     }
 
-    async fn final_answer(self) -> Answer {
+    async fn final_answer(self) -> Reply {
         testkit::eventually(Duration::from_secs(60), "an answer other than 503", async || {
             let again = self.try_clone().expect("a body that can be sent again");
             let answer = again.answer().await;
-            (!answer.is_busy()).then_some(answer)
+            (!is_busy(&answer)).then_some(answer)
         })
         .await
     }

@@ -2,9 +2,9 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{TestDb, for_each_engine};
+use testkit::{Reply, TestDb, for_each_engine, send};
 
-use crate::shop::{Answer, Shop, order};
+use crate::shop::{Shop, order};
 
 const GOOD: &str = r#"{"buyer":"ann","card":"card_ok","items":[{"event_id":"gala","quantity":1}]}"#;
 
@@ -44,12 +44,12 @@ fn bodies() -> Vec<(String, &'static str)> {
     bodies
 }
 
-async fn post(shop: &Shop, body: impl Into<String>, headers: &[(&str, &[u8])]) -> Answer {
+async fn post(shop: &Shop, body: impl Into<String>, headers: &[(&str, &[u8])]) -> Reply {
     let mut request = shop.request(Method::POST, "/v1/purchases").body(body.into());
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    Answer::of(request).await
+    send(request).await
 }
 
 const JSON: (&str, &[u8]) = ("content-type", b"application/json");
@@ -60,29 +60,29 @@ for_each_engine! {
         let shop = Shop::open(db, 100).await;
         for (body, pointer) in bodies() {
             let answer = post(&shop, body.as_str(), &[JSON, KEY]).await;
-            assert_eq!((answer.status, answer.slug().as_str()), (400, "invalid-request"), "{body}");
-            assert_eq!(answer.json()["errors"][0]["pointer"], pointer, "{body}");
+            assert_eq!(answer.outcome(), (400, "invalid-request"), "{body}");
+            assert_eq!(answer.body["errors"][0]["pointer"], pointer, "{body}");
         }
 
         let long = "x".repeat(256);
         let missing = post(&shop, GOOD, &[JSON]).await;
-        assert_eq!((missing.status, missing.slug().as_str()), (400, "idempotency-key-missing"));
+        assert_eq!(missing.outcome(), (400, "idempotency-key-missing"));
         let bad_keys: [&[u8]; 6] = [b"", b"\"\"", long.as_bytes(), b"a,b", "schl\u{fc}ssel".as_bytes(), b"two words"];
         for key in bad_keys {
             let answer = post(&shop, GOOD, &[JSON, ("idempotency-key", key)]).await;
-            assert_eq!((answer.status, answer.slug().as_str()), (400, "idempotency-key-invalid"), "{key:?}");
+            assert_eq!(answer.outcome(), (400, "idempotency-key-invalid"), "{key:?}");
         }
         let doubled = post(&shop, GOOD, &[JSON, KEY, ("idempotency-key", b"k-2")]).await;
-        assert_eq!((doubled.status, doubled.slug().as_str()), (400, "idempotency-key-invalid"));
+        assert_eq!(doubled.outcome(), (400, "idempotency-key-invalid"));
 
         let unknown = post(&shop, GOOD, &[JSON, KEY, ("lock-strategy", b"mutex")]).await;
-        assert_eq!((unknown.status, unknown.slug().as_str()), (400, "unknown-strategy"));
-        assert!(unknown.json()["known"].as_array().unwrap().contains(&"raft".into()));
+        assert_eq!(unknown.outcome(), (400, "unknown-strategy"));
+        assert!(unknown.body["known"].as_array().unwrap().contains(&"raft".into()));
 
         let text = post(&shop, GOOD, &[("content-type", b"text/plain"), KEY]).await;
-        assert_eq!((text.status, text.slug().as_str()), (415, "unsupported-media-type"));
+        assert_eq!(text.outcome(), (415, "unsupported-media-type"));
         let large = post(&shop, "x".repeat(1 << 20), &[JSON, KEY]).await;
-        assert_eq!((large.status, large.slug().as_str()), (413, "body-too-large"));
+        assert_eq!(large.outcome(), (413, "body-too-large"));
 
         for (method, path, status, slug) in [
             (Method::GET, "/v1/nothing", 404, "not-found"),
@@ -95,13 +95,13 @@ for_each_engine! {
             (Method::POST, "/v1/purchases/..%2F/cancel", 400, "invalid-request"),
             (Method::GET, "/v1/audit-records/UPPER", 400, "invalid-request"),
         ] {
-            let answer = Answer::of(shop.request(method, path)).await;
-            assert_eq!((answer.status, answer.slug().as_str()), (status, slug), "{path}: {}", answer.text);
+            let answer = send(shop.request(method, path)).await;
+            assert_eq!(answer.outcome(), (status, slug), "{path}: {}", answer.text);
             assert_eq!(answer.header("content-type"), Some("application/problem+json"));
         }
 
         assert_eq!(shop.world.seen(), [], "no service was called");
-        let list = shop.get("/v1/purchases").await.json();
+        let list = shop.get("/v1/purchases").await.body;
         assert_eq!(list["purchases"], json!([]));
         // None of that used the key up.
         assert_eq!(post(&shop, GOOD, &[JSON, KEY]).await.status, 201);
@@ -112,6 +112,6 @@ for_each_engine! {
         let mut wish = order("ann", 1);
         wish["items"][0]["event_id"] = "nowhere".into();
         let answer = shop.buy("k-1", &wish).await;
-        assert_eq!((answer.status, answer.slug().as_str()), (422, "unknown-event"));
+        assert_eq!(answer.outcome(), (422, "unknown-event"));
     }
 }

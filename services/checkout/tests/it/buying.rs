@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use testkit::{TestDb, for_each_engine};
+use testkit::{TestDb, for_each_engine, send};
 
-use crate::shop::{Answer, SOON, Shop, order};
+use crate::shop::{SOON, Shop, order};
 use crate::world::{Call, HoldState, PRICE_MINOR, PaymentState, Trouble};
 
 for_each_engine! {
@@ -13,7 +13,7 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         let bought = shop.buy("k-1", &order("ann", 2)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
-        let (id, body) = (bought.id(), bought.json());
+        let (id, body) = (bought.id(), bought.body.clone());
         assert_eq!(bought.header("location"), Some(format!("/v1/purchases/{id}").as_str()));
         assert_eq!(body["status"], "completed");
         assert_eq!(body["tickets"].as_array().unwrap().len(), 2);
@@ -22,10 +22,10 @@ for_each_engine! {
         assert!(body["timings"]["payment_ms"].as_f64().unwrap() > 0.0);
         assert!(body["timings"]["total_ms"].as_f64().unwrap() > 0.0);
 
-        assert_eq!(shop.get(&format!("/v1/purchases/{id}")).await.json(), body);
+        assert_eq!(shop.get(&format!("/v1/purchases/{id}")).await.body, body);
         shop.rest().await;
         assert_eq!((shop.world.sold(), shop.world.captures()), (2, 1));
-        let list = shop.get("/v1/purchases?buyer=ann&limit=5").await.json();
+        let list = shop.get("/v1/purchases?buyer=ann&limit=5").await.body;
         assert_eq!(list["purchases"], json!([body]));
         shop.world.assert_at_rest();
         shop.close().await;
@@ -47,7 +47,7 @@ for_each_engine! {
         let mut wish = order("ann", 2);
         wish["card"] = "card_declined".into();
         let declined = shop.buy("k-1", &wish).await;
-        assert_eq!((declined.status, declined.slug().as_str()), (402, "payment-declined"));
+        assert_eq!(declined.outcome(), (402, "payment-declined"));
         assert_eq!(declined.header("content-type"), Some("application/problem+json"));
         assert_eq!(shop.world.hold(&declined.id()), Some(HoldState::Released));
         assert_eq!(shop.status(&declined.id()).await, "rejected");
@@ -57,8 +57,8 @@ for_each_engine! {
     async fn sold_out_says_which_lines_were_short(db: TestDb) {
         let shop = Shop::open(db, 1).await;
         let refused = shop.buy("k-1", &order("ann", 2)).await;
-        assert_eq!((refused.status, refused.slug().as_str()), (409, "sold-out"));
-        let lines = refused.json()["lines"].clone();
+        assert_eq!(refused.outcome(), (409, "sold-out"));
+        let lines = refused.body["lines"].clone();
         assert_eq!((&lines[0]["requested"], &lines[0]["available"]), (&json!(2), &json!(1)));
         assert_eq!(shop.world.calls(Call::Authorize), 0);
     }
@@ -80,10 +80,10 @@ for_each_engine! {
             (shop.world.seen().len() == calls).then_some((told, remembered, again))
         })
         .await;
-        assert_eq!((remembered.status, remembered.slug()), (told.status, told.slug()));
-        assert_eq!(remembered.json()["lines"], told.json()["lines"]);
+        assert_eq!(remembered.outcome(), told.outcome());
+        assert_eq!(remembered.body["lines"], told.body["lines"]);
         assert_eq!((again.replayed(), again.text), (true, bought.text));
-        let records = shop.get("/v1/audit-records/gala").await.json();
+        let records = shop.get("/v1/audit-records/gala").await.body;
         assert!(records["purchases"].as_array().unwrap().len() <= 1 + turn, "the remembered refusal is not saved");
     }
 
@@ -104,14 +104,14 @@ for_each_engine! {
         let shop = Shop::open_with(db, 10, 2, |_| {}).await;
         shop.world.next(Call::PlaceHold, Trouble::Busy);
         let busy = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((busy.status, busy.slug().as_str()), (503, "lock-wait-timeout"), "as inventory says");
+        assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "as inventory says");
         assert!(busy.header("retry-after").is_some());
 
         let bought = shop.buy("k-1", &order("ann", 1)).await;
         assert_eq!((bought.status, bought.replayed()), (201, false));
         assert!(shop.buy("k-1", &order("ann", 1)).await.replayed());
         shop.rest().await;
-        let records = shop.get("/v1/audit-records/gala").await.json();
+        let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(records["purchases"].as_array().unwrap().len(), 1);
         assert_eq!(records["purchases"][0]["status"], "completed");
     }
@@ -124,14 +124,14 @@ for_each_engine! {
             shop.world.next(Call::PlaceHold, Trouble::Stale);
         }
         let refused = shop.buy("k-2", &order("ann", 1)).await;
-        assert_eq!((refused.status, refused.slug().as_str()), (503, "lock-unavailable"));
+        assert_eq!(refused.outcome(), (503, "lock-unavailable"));
     }
 
     async fn a_hold_that_ran_out_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::ConfirmHold, Trouble::HoldExpires);
         let late = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((late.status, late.slug().as_str()), (409, "hold-expired"));
+        assert_eq!(late.outcome(), (409, "hold-expired"));
         assert_eq!(shop.world.payment(&late.id()), Some(PaymentState::Voided));
         shop.world.assert_at_rest();
     }
@@ -154,7 +154,7 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         shop.world.next(Call::ConfirmHold, Trouble::HoldCloses);
         let refused = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((refused.status, refused.slug().as_str()), (422, "purchase-refused"));
+        assert_eq!(refused.outcome(), (422, "purchase-refused"));
         assert_eq!(shop.world.payment(&refused.id()), Some(PaymentState::Voided));
         shop.world.assert_at_rest();
     }
@@ -167,12 +167,12 @@ for_each_engine! {
         .await;
         shop.world.next(Call::Authorize, Trouble::Stuck);
         let pending = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((pending.status, pending.json()["status"].as_str()), (202, Some("pending")));
+        assert_eq!((pending.status, pending.state()), (202, "pending"));
         let (id, location) = (pending.id(), pending.header("location").unwrap().to_owned());
         assert_eq!(location, format!("/v1/purchases/{id}"));
         assert!(pending.header("retry-after").is_some());
         let again = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((again.status, again.slug().as_str()), (409, "purchase-in-progress"));
+        assert_eq!(again.outcome(), (409, "purchase-in-progress"));
         assert!(again.header("retry-after").is_some());
 
         shop.world.go_on();
@@ -190,7 +190,7 @@ for_each_engine! {
         })
         .await;
         let request = shop.buying("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=3s");
-        let bought = Answer::of(request).await;
+        let bought = send(request).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         assert_eq!((shop.world.calls(Call::PlaceHold), shop.world.calls(Call::Authorize)), (1, 1));
     }
@@ -200,7 +200,7 @@ for_each_engine! {
         let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
         let request = shop.buying("k-1", &order("ann", 1)).header("traceparent", trace);
         let request = request.header("lock-strategy", "optimistic").header("payment-key", "fresh");
-        assert_eq!(Answer::of(request).await.status, 201);
+        assert_eq!(send(request).await.status, 201);
         assert_eq!(shop.buy("k-2", &order("ann", 1)).await.status, 201);
         // The captures come later, those of many purchases in one call.
         let seen: Vec<_> = shop.world.seen().into_iter().filter(|seen| seen.call != Call::Capture).collect();
@@ -224,13 +224,13 @@ for_each_engine! {
         ]);
         assert_eq!(shop.buy("k-1", &two_lines).await.status, 201);
         assert_eq!(shop.buy("k-2", &order("bob", 1)).await.slug(), "sold-out");
-        let records = shop.get("/v1/audit-records/gala").await.json();
+        let records = shop.get("/v1/audit-records/gala").await.body;
         let purchases = records["purchases"].as_array().unwrap();
         assert_eq!(purchases.len(), 2);
         assert_eq!((&purchases[0]["quantity"], &purchases[0]["quantity_all"]), (&json!(2), &json!(3)));
         assert_eq!(purchases[0]["amount_minor"], 3 * PRICE_MINOR);
         assert_eq!((&purchases[1]["status"], &purchases[1]["reason"]), (&json!("rejected"), &json!("sold-out")));
-        let none = shop.get("/v1/audit-records/nothing").await.json();
+        let none = shop.get("/v1/audit-records/nothing").await.body;
         assert_eq!(none["purchases"], json!([]));
     }
 }

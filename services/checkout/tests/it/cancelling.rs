@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use testkit::{TestDb, for_each_engine};
+use testkit::{Reply, TestDb, for_each_engine, send};
 
-use crate::shop::{Answer, SOON, Shop, order};
+use crate::shop::{SOON, Shop, order};
 use crate::world::{Call, HoldState, PaymentState, Trouble, World};
 
 /// A shop that waits for a stuck call, so that only the test decides when the call ends.
@@ -24,19 +24,19 @@ for_each_engine! {
         let id = bought.id();
         shop.world.next(Call::Refund, Trouble::LostReply);
         let cancelled = shop.cancel(&id).await;
-        assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("cancelled")));
-        assert_eq!(cancelled.json()["tickets"].as_array().unwrap().len(), 2);
+        assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"));
+        assert_eq!(cancelled.body["tickets"].as_array().unwrap().len(), 2);
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 2));
         // The seats stay sold.
         assert_eq!((shop.world.hold(&id), shop.world.sold()), (Some(HoldState::Confirmed), 2));
 
         let again = shop.cancel(&id).await;
-        assert_eq!((again.status, again.json()["status"].as_str()), (200, Some("cancelled")));
+        assert_eq!((again.status, again.state()), (200, "cancelled"));
         assert_eq!(refunds(&shop.world), 2);
         // A retry gets the answer that the buyer got when the purchase was completed.
         let replay = shop.buy("k-1", &order("ann", 2)).await;
         assert_eq!((replay.status, &replay.text), (201, &bought.text));
-        let records = shop.get("/v1/audit-records/gala").await.json();
+        let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(records["purchases"][0]["status"], "cancelled");
     }
 
@@ -44,32 +44,32 @@ for_each_engine! {
         let shop = Shop::open(db, 1).await;
         let id = shop.buy("k-1", &order("ann", 2)).await.id();
         let cancelled = shop.cancel(&id).await;
-        assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("rejected")));
-        assert_eq!(cancelled.json()["reason"], "sold-out");
+        assert_eq!((cancelled.status, cancelled.state()), (200, "rejected"));
+        assert_eq!(cancelled.body["reason"], "sold-out");
     }
 
     async fn what_never_was_is_404(db: TestDb) {
         let shop = Shop::open(db, 1).await;
         for answer in [shop.cancel("nothing").await, shop.get("/v1/purchases/nothing").await] {
-            assert_eq!((answer.status, answer.slug().as_str()), (404, "purchase-not-found"));
+            assert_eq!(answer.outcome(), (404, "purchase-not-found"));
         }
     }
 
     async fn before_the_pivot_it_is_undone(db: TestDb) {
         let shop = patient(db).await;
         shop.world.next(Call::Authorize, Trouble::Stuck);
-        let buyer = tokio::spawn(Answer::of(shop.buying("k-1", &order("ann", 1))));
+        let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
         let authorizations = async || (shop.world.calls(Call::Authorize) == 1).then_some(());
         testkit::eventually(SOON, "an authorization that is stuck", authorizations).await;
-        let purchases = shop.get("/v1/purchases?buyer=ann").await.json();
+        let purchases = shop.get("/v1/purchases?buyer=ann").await.body;
         let id = purchases["purchases"][0]["id"].as_str().unwrap().to_owned();
         let cancelled = shop.cancel(&id).await;
-        assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("rejected")));
+        assert_eq!((cancelled.status, cancelled.state()), (200, "rejected"));
         assert_eq!(shop.world.hold(&id), Some(HoldState::Released));
         shop.world.go_on();
         assert_eq!(shop.world.payment(&id), Some(PaymentState::Voided));
         let replay = shop.buy("k-1", &order("ann", 1)).await;
-        assert_eq!((replay.status, replay.slug().as_str()), (409, "purchase-cancelled"));
+        assert_eq!(replay.outcome(), (409, "purchase-cancelled"));
         assert_eq!(shop.cancel(&id).await.status, 200);
         // The replaced driver has continued, and could change nothing.
         buyer.await.unwrap();
@@ -85,7 +85,7 @@ for_each_engine! {
         let captures = async || (shop.world.calls(Call::Capture) == 1).then_some(());
         testkit::eventually(SOON, "a capture that is stuck", captures).await;
         let cancelled = shop.cancel(&id).await;
-        assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("cancelled")));
+        assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"));
         shop.world.go_on();
         assert_eq!((shop.world.paid_minor(&id), refunds(&shop.world)), (0, 1));
         assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
@@ -101,7 +101,7 @@ for_each_engine! {
         let id = testkit::eventually(SOON, "a ticket", bought).await.id();
         shop.world.next(Call::Refund, Trouble::Stuck);
         let cancelled = shop.cancel(&id).await;
-        assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (202, Some("pending")));
+        assert_eq!((cancelled.status, cancelled.state()), (202, "pending"));
         assert_eq!(cancelled.header("location"), Some(format!("/v1/purchases/{id}").as_str()));
         let replay = shop.buy("k-1", &order("ann", 1)).await;
         assert_eq!((replay.status, replay.replayed()), (201, true));
@@ -113,7 +113,7 @@ for_each_engine! {
     async fn ten_at_once_refund_once(db: TestDb) {
         let shop = Shop::open_with(db, 5, 2, |_| {}).await;
         let id = shop.buy("k-1", &order("ann", 1)).await.id();
-        let answers: Vec<Answer> =
+        let answers: Vec<Reply> =
             futures::future::join_all((0..10).map(|_| shop.cancel(&id))).await;
         assert!(answers.iter().all(|answer| matches!(answer.status, 200 | 202)));
         shop.wait_for_status(&id, "cancelled").await;
@@ -136,13 +136,13 @@ async fn the_answer_waits_until_the_cancellation_is_saved_also_beyond_the_budget
     // SQLite has one writer, so the cancellation waits for this transaction.
     let cancelling = store.db.write(|tx| async {
         let cancelling =
-            tokio::spawn(Answer::of(shop.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))));
+            tokio::spawn(send(shop.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))));
         // The pause only gives a wrong instance time to answer.
         tokio::time::sleep(Duration::from_millis(300)).await;
         assert!(!cancelling.is_finished(), "{:?}", cancelling.await);
         Ok(tx.commit(cancelling))
     });
     let answer = cancelling.await.unwrap().await.unwrap();
-    assert!(matches!(answer.json()["status"].as_str(), Some("pending" | "cancelled")), "{answer:?}");
+    assert!(matches!(answer.body["status"].as_str(), Some("pending" | "cancelled")), "{answer:?}");
     shop.wait_for_status(&id, "cancelled").await;
 }

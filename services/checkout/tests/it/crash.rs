@@ -3,9 +3,9 @@
 use reqwest::Method;
 use serde_json::Value;
 use service_kit::http_client;
-use testkit::{Program, TestDb, for_each_engine};
+use testkit::{Program, TestDb, for_each_engine, send};
 
-use crate::shop::{Answer, SOON, order};
+use crate::shop::{SOON, order};
 use crate::world::World;
 
 fn start(db: &TestDb, world: &World, recovery_every_ms: &str) -> Program {
@@ -46,7 +46,7 @@ for_each_engine! {
             let url = program.ready(SOON).await;
             if point == "critical-section" {
                 // Nothing was written: there is nothing to finish, and the key is free.
-                assert_eq!(Answer::of(buying(&url, "k-1", &wish)).await.status, 201);
+                assert_eq!(send(buying(&url, "k-1", &wish)).await.status, 201);
             } else {
                 // The purchase is completed without any request.
                 testkit::eventually(SOON, "a capture", async || {
@@ -54,7 +54,7 @@ for_each_engine! {
                 })
                 .await;
                 let replay = testkit::eventually(SOON, "the answer", async || {
-                    let answer = Answer::of(buying(&url, "k-1", &wish)).await;
+                    let answer = send(buying(&url, "k-1", &wish)).await;
                     (answer.slug() != "purchase-in-progress").then_some(answer)
                 })
                 .await;

@@ -9,10 +9,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use testkit::{LockCluster, TestDb, eventually, for_each_engine, wait_ready};
+use testkit::{LockCluster, Reply, TestDb, eventually, for_each_engine, send, wait_ready};
 use tokio_util::sync::CancellationToken;
 
-use crate::shop::{Answer, SOON, order};
+use crate::shop::{SOON, order};
 
 /// Strategies that promise something and need nothing but the shop.
 const PROMISING: [&str; 3] = ["raft", "atomic", "optimistic"];
@@ -84,30 +84,30 @@ impl Shop {
         });
         event.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         let url = format!("{}/v1/events", self.inventory);
-        let created = Answer::of(http_client().post(url).json(&event)).await;
+        let created = send(http_client().post(url).json(&event)).await;
         assert_eq!(created.status, 201, "{}", created.text);
     }
 
-    async fn buy(&self, turn: usize, key: &str, strategy: &str, wish: &Value) -> Answer {
+    async fn buy(&self, turn: usize, key: &str, strategy: &str, wish: &Value) -> Reply {
         let url = format!("{}/v1/purchases", urls(&self.checkout)[turn % 2]);
         let request = http_client().request(Method::POST, url).json(wish);
-        Answer::of(request.header("idempotency-key", key).header("lock-strategy", strategy)).await
+        send(request.header("idempotency-key", key).header("lock-strategy", strategy)).await
     }
 
     async fn sold(&self, event: &str) -> i64 {
         let url = format!("{}/v1/events/{event}", self.inventory);
-        Answer::of(http_client().get(url)).await.json()["sold"].as_i64().unwrap()
+        send(http_client().get(url)).await.body["sold"].as_i64().unwrap()
     }
 
     /// What the gateway's ledger says of a purchase once its money is captured: captures, captured − refunded.
     async fn charged(&self, id: &str) -> (i64, i64) {
         eventually(SOON, "the end of the payment", async || {
-            let payment = Answer::of(http_client().get(format!("{}/v1/payments/{id}", self.billing))).await;
-            (payment.json()["status"] != "authorized").then_some(())
+            let payment = send(http_client().get(format!("{}/v1/payments/{id}", self.billing))).await;
+            (payment.body["status"] != "authorized").then_some(())
         })
         .await;
         let url = format!("{}/v1/ledger/lookup", self.gateway);
-        let ledger = Answer::of(http_client().post(url).json(&json!({ "references": [id] }))).await.json();
+        let ledger = send(http_client().post(url).json(&json!({ "references": [id] }))).await.body;
         let totals = &ledger["totals"][0];
         let number = |name: &str| totals[name].as_i64().unwrap_or(0);
         (number("captures"), number("captured_minor") - number("refunded_minor"))
@@ -129,7 +129,7 @@ fn cart(buyer: &str, event: &str, card: &str) -> Value {
     wish
 }
 
-fn outcomes(answers: &[Answer]) -> BTreeMap<String, usize> {
+fn outcomes(answers: &[Reply]) -> BTreeMap<String, usize> {
     let mut outcomes = BTreeMap::new();
     for answer in answers {
         *outcomes.entry(format!("{} {}", answer.status, answer.slug())).or_insert(0) += 1;
@@ -226,13 +226,13 @@ for_each_engine! {
             ("dear", &[("dear", 2)], 400, "invalid-request"),
         ] {
             let answer = shop.buy(0, key, "raft", &cart(lines)).await;
-            assert_eq!((answer.status, answer.slug().as_str()), (status, slug), "{}", answer.text);
+            assert_eq!(answer.outcome(), (status, slug), "{}", answer.text);
             let again = shop.buy(1, key, "raft", &cart(lines)).await;
             assert_eq!((again.text, again.status), (answer.text, status));
         }
-        let limit = shop.buy(0, "limit", "raft", &cart(&[("limited", 2), ("limited", 1)])).await.json();
+        let limit = shop.buy(0, "limit", "raft", &cart(&[("limited", 2), ("limited", 1)])).await.body;
         assert_eq!((&limit["event_id"], &limit["limit"]), (&json!("limited"), &json!(2)));
-        let dear = shop.buy(0, "dear", "raft", &cart(&[("dear", 2)])).await.json();
+        let dear = shop.buy(0, "dear", "raft", &cart(&[("dear", 2)])).await.body;
         assert_eq!(dear["errors"][0]["pointer"], "/items");
         assert_eq!(shop.buy(0, "right", "raft", &cart(&[("limited", 2)])).await.status, 201);
         shop.stop().await;
@@ -250,15 +250,15 @@ for_each_engine! {
             if refunded > 0 {
                 let amount = json!({ "amount_minor": refunded, "currency": "EUR" });
                 let refund = http_client().post(format!("{}/v1/payments/{id}/refunds", shop.billing));
-                let refund = Answer::of(refund.json(&json!({ "id": "part", "amount": amount }))).await;
+                let refund = send(refund.json(&json!({ "id": "part", "amount": amount }))).await;
                 assert_eq!(refund.status, 201, "{}", refund.text);
             }
             let more = shop.buy(0, &format!("{event}-2"), "raft", &cart("ann", event, "card_ok")).await;
             assert_eq!(more.slug(), "limit-reached");
 
             for checkout in urls(&shop.checkout) {
-                let cancelled = Answer::of(http_client().post(format!("{checkout}/v1/purchases/{id}/cancel"))).await;
-                assert_eq!((cancelled.status, cancelled.json()["status"].as_str()), (200, Some("cancelled")), "{event}");
+                let cancelled = send(http_client().post(format!("{checkout}/v1/purchases/{id}/cancel"))).await;
+                assert_eq!((cancelled.status, cancelled.state()), (200, "cancelled"), "{event}");
             }
             assert_eq!(shop.charged(&id).await, (1, 0));
             let more = shop.buy(0, &format!("{event}-3"), "raft", &cart("ann", event, "card_ok")).await;

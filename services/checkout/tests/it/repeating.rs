@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde_json::Value;
-use testkit::{TestDb, break_commits, for_each_engine, mend_commits};
+use testkit::{TestDb, break_commits, for_each_engine, mend_commits, send};
 
-use crate::shop::{Answer, SOON, Shop, order};
+use crate::shop::{SOON, Shop, order};
 use crate::world::{Call, Trouble};
 
 fn declined(buyer: &str) -> Value {
@@ -41,7 +41,7 @@ for_each_engine! {
     async fn a_decline_is_kept_and_a_new_key_on_the_same_cart_works(db: TestDb) {
         let shop = Shop::open(db, 5).await;
         let first = shop.buy("k-1", &declined("ann")).await;
-        assert_eq!((first.status, first.slug().as_str()), (402, "payment-declined"));
+        assert_eq!(first.outcome(), (402, "payment-declined"));
         let again = shop.buy("k-1", &declined("ann")).await;
         assert_eq!((again.status, again.replayed(), again.text), (402, true, first.text));
         assert_eq!(shop.buy("k-2", &order("ann", 1)).await.status, 201);
@@ -61,15 +61,15 @@ for_each_engine! {
             })
             .await;
             let reused = shop.buy("k-1", &other).await;
-            assert_eq!((reused.status, reused.slug().as_str()), (422, "idempotency-key-reused"));
+            assert_eq!(reused.outcome(), (422, "idempotency-key-reused"));
             let running = shop.buy("k-1", &wish).await;
-            assert_eq!((running.status, running.slug().as_str()), (409, "purchase-in-progress"));
+            assert_eq!(running.outcome(), (409, "purchase-in-progress"));
             assert_eq!(running.header("retry-after"), Some("1"));
             shop.world.go_on();
         };
         tokio::join!(first, meanwhile);
         let reused = shop.buy("k-1", &other).await;
-        assert_eq!((reused.status, reused.slug().as_str()), (422, "idempotency-key-reused"));
+        assert_eq!(reused.outcome(), (422, "idempotency-key-reused"));
         assert_eq!(shop.buy("k-1", &declined("ann")).await.slug(), "idempotency-key-reused");
         shop.rest().await;
         assert_eq!(shop.world.captures(), 1);
@@ -88,7 +88,7 @@ for_each_engine! {
         stop.release().await;
         // Without a driver its claim would be renewed for longer than this test waits.
         let listed = testkit::eventually(SOON, "the purchase to be completed by itself", async || {
-            let list = shop.get("/v1/purchases?buyer=ann").await.json();
+            let list = shop.get("/v1/purchases?buyer=ann").await.body;
             (list["purchases"][0]["status"] == "completed").then_some(list)
         })
         .await;
@@ -122,7 +122,7 @@ for_each_engine! {
         for strategy in ["atomic", "optimistic", "raft"] {
             let wish = order(strategy, 1);
             let storm = (0..30).map(|_| {
-                Answer::of(shop.buying("k-1", &wish).header("lock-strategy", strategy))
+                send(shop.buying("k-1", &wish).header("lock-strategy", strategy))
             });
             let answers = join_all(storm).await;
             let first = answers.iter().filter(|answer| answer.status == 201 && !answer.replayed()).count();
@@ -131,7 +131,7 @@ for_each_engine! {
                 let in_progress = answer.slug() == "purchase-in-progress";
                 assert!(in_progress || answer.status == 201, "{} {}", answer.status, answer.text);
             }
-            let list = shop.get(&format!("/v1/purchases?buyer={strategy}")).await.json();
+            let list = shop.get(&format!("/v1/purchases?buyer={strategy}")).await.body;
             assert_eq!(list["purchases"].as_array().unwrap().len(), 1);
             assert_eq!(list["purchases"][0]["charge_strategy"], "unique", "there is no lock cluster");
         }
@@ -142,7 +142,7 @@ for_each_engine! {
     async fn one_mutex_per_process_is_enough_for_one_process(db: TestDb) {
         let shop = Shop::open(db, 100).await;
         let wish = order("ann", 1);
-        let storm = (0..30).map(|_| Answer::of(shop.buying("k-1", &wish).header("lock-strategy", "process")));
+        let storm = (0..30).map(|_| send(shop.buying("k-1", &wish).header("lock-strategy", "process")));
         join_all(storm).await;
         shop.rest().await;
         assert_eq!(shop.world.captures(), 1);
@@ -152,7 +152,7 @@ for_each_engine! {
         let shop = Shop::open_with(db, 100, 2, |_| {}).await;
         let wish = order("ann", 1);
         let stop = shop.breakpoint().await;
-        let clicks = [(); 2].map(|()| Answer::of(stop.holds(shop.buying("k-1", &wish)).header("lock-strategy", "none")));
+        let clicks = [(); 2].map(|()| send(stop.holds(shop.buying("k-1", &wish)).header("lock-strategy", "none")));
         let (answers, ()) = tokio::join!(join_all(clicks), async {
             stop.reached_by(2).await;
             stop.release().await;
@@ -175,7 +175,7 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_key_tells
     let shop = Shop::open(db, 10).await;
     break_commits(&url, "purchase").await;
     let unknown = shop.buy("k-1", &order("ann", 1)).await;
-    assert_eq!((unknown.status, unknown.slug().as_str()), (503, "outcome-unknown"), "{}", unknown.text);
+    assert_eq!(unknown.outcome(), (503, "outcome-unknown"), "{}", unknown.text);
     assert!(unknown.header("retry-after").is_some());
     mend_commits(&url, "purchase").await;
     assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);

@@ -8,7 +8,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs, http_client};
-use testkit::{Breakpoint, TestDb};
+use testkit::{Breakpoint, Reply, TestDb, send};
 use ticketing_types::Strategy;
 use tokio_util::sync::CancellationToken;
 
@@ -25,49 +25,6 @@ pub(crate) struct Shop {
     http: reqwest::Client,
     next: AtomicUsize,
     shutdown: CancellationToken,
-}
-
-/// What the buyer was answered.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) headers: reqwest::header::HeaderMap,
-    pub(crate) text: String,
-}
-
-impl Answer {
-    pub(crate) async fn of(request: RequestBuilder) -> Self {
-        let response = request.send().await.expect("an answer");
-        Self {
-            status: response.status().as_u16(),
-            headers: response.headers().clone(),
-            text: response.text().await.expect("a body"),
-        }
-    }
-
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_str(&self.text).unwrap_or(Value::Null)
-    }
-
-    /// The last segment of the problem's type.
-    pub(crate) fn slug(&self) -> String {
-        let body = self.json();
-        body["type"].as_str().unwrap_or_default().replace("/problems/", "")
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| value.to_str().unwrap())
-    }
-
-    pub(crate) fn id(&self) -> String {
-        let body = self.json();
-        let id = body["id"].as_str().or(body["purchase_id"].as_str());
-        id.expect("an id").to_owned()
-    }
-
-    pub(crate) fn replayed(&self) -> bool {
-        self.header("idempotent-replayed") == Some("true")
-    }
 }
 
 /// As the tests want it: no lock cluster, and no patience.
@@ -133,21 +90,21 @@ impl Shop {
         request.header("idempotency-key", key)
     }
 
-    pub(crate) async fn buy(&self, key: &str, order: &Value) -> Answer {
-        Answer::of(self.buying(key, order)).await
+    pub(crate) async fn buy(&self, key: &str, order: &Value) -> Reply {
+        send(self.buying(key, order)).await
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        Answer::of(self.request(Method::GET, path)).await
+    pub(crate) async fn get(&self, path: &str) -> Reply {
+        send(self.request(Method::GET, path)).await
     }
 
-    pub(crate) async fn cancel(&self, id: &str) -> Answer {
-        Answer::of(self.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await
+    pub(crate) async fn cancel(&self, id: &str) -> Reply {
+        send(self.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await
     }
 
     pub(crate) async fn status(&self, id: &str) -> String {
         let answer = self.get(&format!("/v1/purchases/{id}")).await;
-        answer.json()["status"].as_str().unwrap_or_default().to_owned()
+        answer.state().to_owned()
     }
 
     /// Waits until the purchase stands like this.
@@ -158,7 +115,7 @@ impl Shop {
     /// Waits until no purchase of the gala is in progress: their money is captured after the answer.
     pub(crate) async fn rest(&self) {
         testkit::eventually(SOON, "the end of all purchases", async || {
-            let records = self.get("/v1/audit-records/gala").await.json();
+            let records = self.get("/v1/audit-records/gala").await.body;
             let ended = |purchase: &Value| purchase["status"] != "pending";
             records["purchases"].as_array()?.iter().all(ended).then_some(())
         })

@@ -11,7 +11,7 @@ testkit::for_each_engine! {
         let gateway = Gateway::start(&db).await;
         let authorized = gateway.authorize("k-1", "p-1", "card_ok").await;
         assert_eq!(authorized.status, 201);
-        assert_eq!(gateway.capture("k-2", "p-1", authorized.id()).await.status, 201);
+        assert_eq!(gateway.capture("k-2", "p-1", &authorized.id()).await.status, 201);
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
         gateway.stop().await;
     }
@@ -20,7 +20,7 @@ testkit::for_each_engine! {
         let gateway = Gateway::start(&db).await;
         for key in ["k-1", "k-1", "k-2"] {
             let declined = gateway.authorize(key, "p-1", "card_declined").await;
-            assert_eq!(declined.problem(), (402, "card-declined"));
+            assert_eq!(declined.outcome(), (402, "card-declined"));
         }
         assert_eq!(gateway.totals("p-1").await, Some((0, 0, 0, 0)));
         gateway.stop().await;
@@ -36,7 +36,7 @@ testkit::for_each_engine! {
         assert_eq!(authorized.status, 200);
         assert_eq!(authorized.headers["idempotent-replayed"], "true");
 
-        let call = capture("k-2", "p-1", authorized.id());
+        let call = capture("k-2", "p-1", &authorized.id());
         assert!(gateway.post("/v1/captures", call.clone()).await.is_err());
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
         assert_eq!(gateway.answer("/v1/captures", call).await.status, 200);
@@ -50,8 +50,8 @@ testkit::for_each_engine! {
         assert!(lost.is_err());
         let authorized = gateway.authorize("k-2", "p-1", "card_lost_reply").await;
         assert_eq!(authorized.status, 201, "to the card gateway this is a new wish");
-        assert!(gateway.post("/v1/captures", capture("k-3", "p-1", authorized.id())).await.is_err());
-        assert_eq!(gateway.capture("k-4", "p-1", authorized.id()).await.status, 201);
+        assert!(gateway.post("/v1/captures", capture("k-3", "p-1", &authorized.id())).await.is_err());
+        assert_eq!(gateway.capture("k-4", "p-1", &authorized.id()).await.status, 201);
         assert_eq!(gateway.totals("p-1").await, Some((2, 2, 1000, 0)));
         gateway.stop().await;
     }
@@ -61,7 +61,7 @@ testkit::for_each_engine! {
         let first = gateway.authorize("k-1", "p-1", "card_slow").await;
         assert!(asked.elapsed() >= LATE);
         let again = gateway.authorize("k-1", "p-1", "card_slow").await;
-        assert_eq!((first.status.as_u16(), again.status.as_u16(), first.id()), (201, 200, again.id()));
+        assert_eq!((first.status, again.status, first.id()), (201, 200, again.id()));
         gateway.stop().await;
     }
 
@@ -81,7 +81,7 @@ testkit::for_each_engine! {
     async fn card_flaky_fails_before_charging_once_per_reference_also_across_a_restart(db: TestDb) {
         let gateway = Gateway::start(&db).await;
         let failed = gateway.authorize("k-1", "p-1", "card_flaky").await;
-        assert_eq!(failed.problem(), (503, "processor-unavailable"));
+        assert_eq!(failed.outcome(), (503, "processor-unavailable"));
         assert!(failed.headers.contains_key("retry-after"));
         assert_eq!(gateway.totals("p-1").await, Some((0, 0, 0, 0)), "nothing was charged");
         gateway.stop().await;

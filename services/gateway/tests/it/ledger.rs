@@ -2,9 +2,9 @@
 
 use futures::future::join_all;
 use serde_json::json;
-use testkit::TestDb;
+use testkit::{Reply, TestDb, send};
 
-use crate::support::{Answer, Gateway, authorization, capture};
+use crate::support::{Gateway, authorization, capture};
 
 testkit::for_each_engine! {
     async fn the_same_key_sent_many_times_at_once_is_one_charge(db: TestDb) {
@@ -16,16 +16,16 @@ testkit::for_each_engine! {
         assert!(answers.iter().all(|answer| answer.id() == answers[0].id()));
         assert_eq!(gateway.totals("p-1").await, Some((1, 0, 0, 0)));
 
-        let id = answers[0].id();
+        let id = &answers[0].id();
         let captures = join_all((0..20).map(|_| gateway.capture("k-2", "p-1", id))).await;
-        assert!(captures.iter().all(|answer| answer.status.is_success()));
+        assert!(captures.iter().all(|answer| answer.is_success()));
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 0)));
         gateway.stop().await;
     }
 
     async fn a_key_with_another_body_is_refused_also_for_another_reference(db: TestDb) {
         let gateway = Gateway::start(&db).await;
-        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id().to_owned();
+        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         let other = [
             ("/v1/authorizations", authorization("k-1", "p-1", "card_slow")),
             ("/v1/authorizations", authorization("k-1", "p-2", "card_ok")),
@@ -33,7 +33,7 @@ testkit::for_each_engine! {
             ("/v1/voids", json!({"key": "k-1", "reference": "p-1"})),
         ];
         for (path, body) in other {
-            assert_eq!(gateway.answer(path, body).await.problem(), (422, "key-reused"), "{path}");
+            assert_eq!(gateway.answer(path, body).await.outcome(), (422, "key-reused"), "{path}");
         }
         assert_eq!(gateway.totals("p-1").await, Some((1, 0, 0, 0)));
         assert_eq!(gateway.totals("p-2").await, None);
@@ -42,20 +42,20 @@ testkit::for_each_engine! {
 
     async fn a_void_refuses_what_comes_later_and_captured_money_is_not_voided(db: TestDb) {
         let gateway = Gateway::start(&db).await;
-        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id().to_owned();
+        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         assert_eq!(gateway.void("v-1", "p-1").await.status, 201);
         assert_eq!(gateway.void("v-1", "p-1").await.status, 200);
-        assert_eq!(gateway.capture("c-1", "p-1", &id).await.problem(), (409, "authorization-voided"));
+        assert_eq!(gateway.capture("c-1", "p-1", &id).await.outcome(), (409, "authorization-voided"));
         let late = gateway.authorize("k-2", "p-1", "card_ok").await;
-        assert_eq!(late.problem(), (409, "reference-closed"));
+        assert_eq!(late.outcome(), (409, "reference-closed"));
 
         assert_eq!(gateway.void("v-2", "p-2").await.status, 201, "also when nothing is there yet");
         let late = gateway.authorize("k-3", "p-2", "card_ok").await;
-        assert_eq!(late.problem(), (409, "reference-closed"));
+        assert_eq!(late.outcome(), (409, "reference-closed"));
 
-        let id = gateway.authorize("k-4", "p-3", "card_ok").await.id().to_owned();
+        let id = gateway.authorize("k-4", "p-3", "card_ok").await.id();
         assert_eq!(gateway.capture("c-3", "p-3", &id).await.status, 201);
-        assert_eq!(gateway.void("v-3", "p-3").await.problem(), (409, "already-captured"));
+        assert_eq!(gateway.void("v-3", "p-3").await.outcome(), (409, "already-captured"));
         gateway.stop().await;
     }
 
@@ -71,10 +71,10 @@ testkit::for_each_engine! {
             );
             assert_eq!(voided.status, 201);
             if authorized.status == 201 {
-                let captured = gateway.capture(&format!("c-{round}"), &reference, authorized.id()).await;
-                assert_eq!(captured.problem(), (409, "authorization-voided"));
+                let captured = gateway.capture(&format!("c-{round}"), &reference, &authorized.id()).await;
+                assert_eq!(captured.outcome(), (409, "authorization-voided"));
             } else {
-                assert_eq!(authorized.problem(), (409, "reference-closed"));
+                assert_eq!(authorized.outcome(), (409, "reference-closed"));
             }
         }
         gateway.stop().await;
@@ -86,7 +86,7 @@ testkit::for_each_engine! {
         for n in 1..=3 {
             let reference = format!("p-{n}");
             let authorized = gateway.authorize(&format!("a-{n}"), &reference, "card_ok").await;
-            calls.push(capture(&format!("c-{n}"), &reference, authorized.id()));
+            calls.push(capture(&format!("c-{n}"), &reference, &authorized.id()));
         }
         gateway.void("v-3", "p-3").await;
         calls.push(capture("c-4", "p-4", "no-such-authorization"));
@@ -103,23 +103,23 @@ testkit::for_each_engine! {
 
     async fn refunds_at_once_never_exceed_what_was_captured(db: TestDb) {
         let gateway = Gateway::start(&db).await;
-        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id().to_owned();
+        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         gateway.capture("k-2", "p-1", &id).await;
         let keys: Vec<_> = (0..12).map(|n| format!("r-{n}")).collect();
-        let answers: Vec<Answer> = join_all(keys.iter().map(|key| gateway.refund(key, "p-1", 100))).await;
+        let answers: Vec<Reply> = join_all(keys.iter().map(|key| gateway.refund(key, "p-1", 100))).await;
         assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 5);
-        assert_eq!(answers.iter().filter(|answer| answer.problem() == (422, "over-refund")).count(), 7);
+        assert_eq!(answers.iter().filter(|answer| answer.outcome() == (422, "over-refund")).count(), 7);
         assert_eq!(gateway.totals("p-1").await, Some((1, 1, 500, 500)));
         gateway.stop().await;
     }
 
     async fn the_ledger_shows_every_line_in_order(db: TestDb) {
         let gateway = Gateway::start(&db).await;
-        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id().to_owned();
+        let id = gateway.authorize("k-1", "p-1", "card_ok").await.id();
         gateway.capture("k-2", "p-1", &id).await;
         gateway.refund("k-3", "p-1", 200).await;
         let url = format!("{}/v1/ledger/p-1", gateway.url);
-        let lines = Answer::read(gateway.http.get(url).send().await.expect("an answer")).await.body;
+        let lines = send(gateway.http.get(url)).await.body;
         let lines: Vec<_> = lines.as_array().expect("a list").iter().collect();
         let kinds: Vec<_> = lines.iter().map(|line| line["kind"].as_str().expect("a kind")).collect();
         assert_eq!(kinds, ["authorize", "capture", "refund"]);

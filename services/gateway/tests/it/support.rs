@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use card_gateway::{Config, start};
-use reqwest::{Response, StatusCode};
+use reqwest::Response;
 use serde_json::{Value, json};
 use service_kit::ServiceArgs;
-use testkit::TestDb;
+use testkit::{Reply, TestDb, send};
 use tokio_util::sync::CancellationToken;
 
 /// How late `card_slow` answers, unless a test chooses another time.
@@ -42,23 +42,23 @@ impl Gateway {
     }
 
     /// For calls whose answer must come.
-    pub(crate) async fn answer(&self, path: &str, body: Value) -> Answer {
-        Answer::read(self.post(path, body).await.expect("an answer")).await
+    pub(crate) async fn answer(&self, path: &str, body: Value) -> Reply {
+        send(self.http.post(format!("{}{path}", self.url)).json(&body)).await.has_json()
     }
 
-    pub(crate) async fn authorize(&self, key: &str, reference: &str, card: &str) -> Answer {
+    pub(crate) async fn authorize(&self, key: &str, reference: &str, card: &str) -> Reply {
         self.answer("/v1/authorizations", authorization(key, reference, card)).await
     }
 
-    pub(crate) async fn capture(&self, key: &str, reference: &str, authorization_id: &str) -> Answer {
+    pub(crate) async fn capture(&self, key: &str, reference: &str, authorization_id: &str) -> Reply {
         self.answer("/v1/captures", capture(key, reference, authorization_id)).await
     }
 
-    pub(crate) async fn void(&self, key: &str, reference: &str) -> Answer {
+    pub(crate) async fn void(&self, key: &str, reference: &str) -> Reply {
         self.answer("/v1/voids", json!({"key": key, "reference": reference})).await
     }
 
-    pub(crate) async fn refund(&self, key: &str, reference: &str, amount_minor: i64) -> Answer {
+    pub(crate) async fn refund(&self, key: &str, reference: &str, amount_minor: i64) -> Reply {
         let body = json!({"key": key, "reference": reference, "amount": eur(amount_minor)});
         self.answer("/v1/refunds", body).await
     }
@@ -74,33 +74,6 @@ impl Gateway {
             number("captured_minor"),
             number("refunded_minor"),
         ))
-    }
-}
-
-/// An answer, read to its end.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: reqwest::header::HeaderMap,
-    pub(crate) body: Value,
-}
-
-impl Answer {
-    pub(crate) async fn read(response: Response) -> Self {
-        let (status, headers) = (response.status(), response.headers().clone());
-        let body = response.json().await.expect("a JSON body");
-        Self { status, headers, body }
-    }
-
-    pub(crate) fn id(&self) -> &str {
-        assert!(self.status.is_success(), "{self:?}");
-        self.body["id"].as_str().expect("an id")
-    }
-
-    /// (status, slug of the problem).
-    pub(crate) fn problem(&self) -> (u16, &str) {
-        let kind = self.body["type"].as_str().unwrap_or_default();
-        (self.status.as_u16(), kind.trim_start_matches("/problems/"))
     }
 }
 

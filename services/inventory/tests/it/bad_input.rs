@@ -2,9 +2,9 @@
 
 use reqwest::Method;
 use serde_json::json;
-use testkit::TestDb;
+use testkit::{TestDb, send};
 
-use crate::shop::{Shop, read};
+use crate::shop::Shop;
 
 /// A cart of one line with this text as its quantity.
 fn with_quantity(quantity: &str) -> String {
@@ -88,7 +88,7 @@ testkit::for_each_engine! {
         for (method, path, content_type, body, status, slug, pointer) in table {
             let case = format!("{method} {path} {}", &body[..body.len().min(100)]);
             let request = shop.client.request(method, format!("{}{path}", shop.urls[0]));
-            let reply = read(request.header("content-type", content_type).body(body)).await;
+            let reply = send(request.header("content-type", content_type).body(body)).await;
             assert_eq!((reply.status, reply.slug()), (status, slug), "{case}: {}", reply.body);
             if let Some(pointer) = pointer {
                 assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{case}: {}", reply.body);
@@ -109,11 +109,11 @@ testkit::for_each_engine! {
         shop.event("e", 10).await;
         let cart = crate::shop::cart("b", &[("e", 1)]);
         let unknown = shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "mutex")], Some(&cart)).await;
-        unknown.is_problem(400, "unknown-strategy");
+        let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
         let reply = shop.send(0, Method::PUT, "/v1/holds/h", &[("lock-strategy", "raft")], Some(&cart)).await;
-        reply.is_problem(503, "strategy-unavailable");
-        assert!(reply.retry_after, "no lock cluster is configured");
+        let reply = reply.problem(503, "strategy-unavailable");
+        assert!(reply.headers.contains_key("retry-after"), "no lock cluster is configured");
         assert_eq!(shop.stock("e").await.available, 10);
         shop.close().await;
     }

@@ -26,7 +26,7 @@ testkit::for_each_engine! {
         shop.event("b", 5).await;
         shop.place(0, "h", &cart("ann", &[("a", 2), ("b", 1), ("a", 1)]), Strategy::Atomic).await.is(201);
         let confirmed = shop.confirm(0, "h").await;
-        let tickets = confirmed.is(200)["tickets"].as_array().expect("tickets").clone();
+        let tickets = confirmed.is(200).body["tickets"].as_array().expect("tickets").clone();
         let of = |event: &str| tickets.iter().filter(|ticket| ticket["event_id"] == event).count();
         assert_eq!((of("a"), of("b")), (3, 1));
         let mut ids: Vec<_> = tickets.iter().map(|ticket| ticket["id"].as_str().expect("an id")).collect();
@@ -34,8 +34,8 @@ testkit::for_each_engine! {
         ids.dedup();
         assert_eq!(ids.len(), 4);
 
-        assert_eq!(shop.confirm(1, "h").await.is(200)["tickets"].as_array(), Some(&tickets), "the same again");
-        shop.release(0, "h").await.is_problem(409, "hold-confirmed");
+        assert_eq!(shop.confirm(1, "h").await.is(200).body["tickets"].as_array(), Some(&tickets), "the same again");
+        shop.release(0, "h").await.problem(409, "hold-confirmed");
         let stock = shop.stock("a").await;
         assert_eq!((stock.available, stock.held, stock.sold), (2, 0, 3));
         shop.close().await;
@@ -44,13 +44,13 @@ testkit::for_each_engine! {
     async fn an_unknown_hold_cannot_be_confirmed_and_releasing_it_closes_the_id(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         shop.event("e", 5).await;
-        shop.confirm(0, "h").await.is_problem(404, "hold-not-found");
+        shop.confirm(0, "h").await.problem(404, "hold-not-found");
         shop.release(0, "h").await.is(204);
         shop.release(1, "h").await.is(204);
-        shop.confirm(0, "h").await.is_problem(409, "hold-closed");
+        shop.confirm(0, "h").await.problem(409, "hold-closed");
         // The PUT that was overtaken by its own undo.
         let wish = cart("ann", &[("e", 1)]);
-        shop.place(1, "h", &wish, Strategy::Atomic).await.is_problem(409, "hold-closed");
+        shop.place(1, "h", &wish, Strategy::Atomic).await.problem(409, "hold-closed");
         assert_eq!(shop.stock("e").await.available, 5);
         shop.close().await;
     }
@@ -67,8 +67,8 @@ testkit::for_each_engine! {
             assert_eq!(outcomes(&replies).get("204"), Some(&10), "{strategy}");
             let stock = at_rest(&shop, &event).await;
             assert_eq!((stock.available, stock.sold), (5, 0), "{strategy}");
-            shop.confirm(0, &id).await.is_problem(409, "hold-closed");
-            shop.place(0, &id, &wish, strategy).await.is_problem(409, "hold-closed");
+            shop.confirm(0, &id).await.problem(409, "hold-closed");
+            shop.place(0, &id, &wish, strategy).await.problem(409, "hold-closed");
         }
         shop.close().await;
     }
@@ -91,9 +91,9 @@ testkit::for_each_engine! {
                 }
             }
             let id = format!("h-{strategy}-0");
-            shop.confirm(0, &id).await.is_problem(409, "hold-expired");
+            shop.confirm(0, &id).await.problem(409, "hold-expired");
             let wish = cart_for(50, "ann", &[(&a, 1), (&b, 1)]);
-            shop.place(0, &id, &wish, strategy).await.is_problem(409, "hold-expired");
+            shop.place(0, &id, &wish, strategy).await.problem(409, "hold-expired");
             shop.release(0, &id).await.is(204);
         }
         shop.close().await;
@@ -105,7 +105,7 @@ testkit::for_each_engine! {
         shop.event("e", 1).await;
         shop.place(0, "h", &cart_for(1, "ann", &[("e", 1)]), Strategy::Atomic).await.is(201);
         tokio::time::sleep(Duration::from_millis(2)).await;
-        shop.confirm(0, "h").await.is_problem(409, "hold-expired");
+        shop.confirm(0, "h").await.problem(409, "hold-expired");
         assert_eq!(shop.stock("e").await.sold, 0);
         shop.close().await;
     }
@@ -121,10 +121,10 @@ testkit::for_each_engine! {
             match confirm.status {
                 200 => {
                     sold += 1;
-                    release.is_problem(409, "hold-confirmed");
+                    release.problem(409, "hold-confirmed");
                 }
                 _ => {
-                    confirm.is_problem(409, "hold-closed");
+                    confirm.problem(409, "hold-closed");
                     release.is(204);
                 }
             }
@@ -147,15 +147,15 @@ async fn a_commit_without_an_answer_is_an_unknown_outcome_and_the_same_request_a
 
     break_commits(db.url(), "hold").await;
     let placed = shop.place(0, "h", &wish, Strategy::Atomic).await;
-    placed.is_problem(503, "outcome-unknown");
-    assert!(placed.retry_after);
-    shop.release(0, "other").await.is_problem(503, "outcome-unknown");
+    let placed = placed.problem(503, "outcome-unknown");
+    assert!(placed.headers.contains_key("retry-after"));
+    shop.release(0, "other").await.problem(503, "outcome-unknown");
     mend_commits(db.url(), "hold").await;
     shop.place(0, "h", &wish, Strategy::Atomic).await.is(201);
     shop.release(0, "other").await.is(204);
 
     break_commits(db.url(), "hold").await;
-    shop.confirm(0, "h").await.is_problem(503, "outcome-unknown");
+    shop.confirm(0, "h").await.problem(503, "outcome-unknown");
     mend_commits(db.url(), "hold").await;
     shop.confirm(0, "h").await.is(200);
     shop.stock("e").await.adds_up();
@@ -170,6 +170,6 @@ async fn a_release_whose_read_contradicts_its_write_is_not_reported_as_done() {
     let shop = Shop::open(&db, 1).await;
     let file = sqlx_sqlite::SqlitePool::connect(db.url()).await.expect("the database");
     sqlx::raw_sql(CONTRADICT).execute(&file).await.expect("a trigger");
-    shop.release(0, "h").await.is_problem(503, "database-busy");
+    shop.release(0, "h").await.problem(503, "database-busy");
     shop.close().await;
 }

@@ -15,14 +15,14 @@ testkit::for_each_engine! {
             "price": { "amount_minor": 1500, "currency": "JPY" },
         });
         let created = shop.send(0, Method::POST, "/v1/events", &[], Some(&body)).await;
-        let event = created.is(201);
+        let event = created.is(201).body;
         assert_eq!(event["available"], 3);
         assert_eq!((&event["held"], &event["sold"], &event["oversold"]), (&json!(0), &json!(0), &json!(0)));
         assert_eq!(event["availability"], "available");
         assert_eq!(event["max_per_buyer"], 2);
 
         let again = shop.send(1, Method::POST, "/v1/events", &[], Some(&body)).await;
-        assert_eq!(again.is(200), event);
+        assert_eq!(again.is(200).body, event);
 
         for (member, other) in [
             ("name", json!("Ball")),
@@ -32,12 +32,12 @@ testkit::for_each_engine! {
         ] {
             let mut body = body.clone();
             body[member] = other;
-            shop.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.is_problem(409, "event-exists");
+            shop.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.problem(409, "event-exists");
         }
         let shown = shop.send(1, Method::GET, "/v1/events/gala", &[], None).await;
-        assert_eq!(shown.is(200), event);
-        shop.send(0, Method::GET, "/v1/events/ball", &[], None).await.is_problem(404, "event-not-found");
-        shop.send(0, Method::GET, "/v1/audit-records/ball", &[], None).await.is_problem(404, "event-not-found");
+        assert_eq!(shown.is(200).body, event);
+        shop.send(0, Method::GET, "/v1/events/ball", &[], None).await.problem(404, "event-not-found");
+        shop.send(0, Method::GET, "/v1/audit-records/ball", &[], None).await.problem(404, "event-not-found");
         shop.close().await;
     }
 
@@ -64,15 +64,15 @@ testkit::for_each_engine! {
         for some in ids.chunks(26) {
             join_all(some.iter().map(|id| shop.event(id, 1))).await;
         }
-        let first = list("").await.is(200).clone();
+        let first = list("").await.is(200).body;
         assert_eq!(first["events"].as_array().map(Vec::len), Some(100));
         assert_eq!(first["next"], first["events"][99]["id"]);
 
         for (limit, prefix, count) in [(7, "&prefix=o", 104), (13, "&prefix=old-", 52), (1, "&prefix=old-10", 3), (50, "", 0)] {
-            let all = list(&format!("limit=500{prefix}")).await.is(200).clone();
+            let all = list(&format!("limit=500{prefix}")).await.is(200).body;
             let (mut seen, mut after) = (Vec::new(), String::new());
             loop {
-                let page = list(&format!("limit={limit}{prefix}{after}")).await.is(200).clone();
+                let page = list(&format!("limit={limit}{prefix}{after}")).await.is(200).body;
                 let events = page["events"].as_array().expect("a list");
                 assert!((1..=limit).contains(&events.len()), "{page}");
                 seen.extend_from_slice(events);
@@ -85,7 +85,7 @@ testkit::for_each_engine! {
         }
         for (name, value) in [("after", "nowhere"), ("after", "Old-0"), ("after", "%00"), ("prefix", "%25")] {
             let reply = list(&format!("{name}={value}")).await;
-            reply.is_problem(400, "invalid-request");
+            let reply = reply.problem(400, "invalid-request");
             assert_eq!(reply.body["errors"][0]["pointer"], format!("/{name}"), "{value}");
         }
         shop.close().await;
@@ -101,14 +101,14 @@ testkit::for_each_engine! {
             events.iter().map(|event| event["id"].as_str().expect("an id").to_owned()).collect()
         };
         let all = shop.send(0, Method::GET, "/v1/events", &[], None).await;
-        let all = ids(all.is(200));
+        let all = ids(&all.is(200).body);
         assert_eq!(all, ["third", "second", "first"]);
         let two = shop.send(0, Method::GET, "/v1/events?limit=2", &[], None).await;
-        assert_eq!(ids(two.is(200)), all[..2]);
+        assert_eq!(ids(&two.is(200).body), all[..2]);
         for limit in ["0", "501", "-1", "x"] {
             let path = format!("/v1/events?limit={limit}");
             let reply = shop.send(0, Method::GET, &path, &[], None).await;
-            reply.is_problem(400, "invalid-request");
+            let reply = reply.problem(400, "invalid-request");
             assert_eq!(reply.body["errors"][0]["pointer"], "/limit");
         }
         shop.close().await;

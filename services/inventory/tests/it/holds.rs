@@ -23,20 +23,20 @@ testkit::for_each_engine! {
             let hold = |name: &str| format!("{name}-{strategy}");
 
             let short = shop.place(0, &hold("h1"), &cart("ann", &[(&a, 1), (&b, 2)]), strategy).await;
-            short.is_problem(409, "sold-out");
+            let short = short.problem(409, "sold-out");
             let expected = json!([{ "event_id": b, "requested": 2, "available": 1, "may_return": false }]);
             assert_eq!(short.body["lines"], expected, "{strategy}");
             assert_eq!(shop.stock(&a).await.available, 5, "{strategy}: nothing of the cart is held");
 
             let placed = shop.place(0, &hold("h2"), &cart("ann", &[(&a, 2), (&b, 1), (&a, 1)]), strategy).await;
-            let body = placed.is(201);
+            let body = placed.is(201).body;
             assert_eq!(body["amount"], json!({ "amount_minor": 10_000, "currency": "EUR" }));
             assert_eq!(body["items"].as_array().map(Vec::len), Some(3), "the lines as they were sent");
             assert!(body["timings"]["section_ms"].as_f64().is_some_and(|ms| ms > 0.0));
 
             // Two lines of one event are one wish.
             let summed = shop.place(0, &hold("h3"), &cart("bob", &[(&a, 1), (&a, 2)]), strategy).await;
-            summed.is_problem(409, "sold-out");
+            let summed = summed.problem(409, "sold-out");
             let expected = json!([{ "event_id": a, "requested": 3, "available": 2, "may_return": true }]);
             assert_eq!(summed.body["lines"], expected, "{strategy}");
 
@@ -57,14 +57,14 @@ testkit::for_each_engine! {
             shop.event(&event, 2).await;
             let wish = cart("ann", &[(&event, 2)]);
             let first = shop.place(0, &id, &wish, strategy).await;
-            let first = first.is(201);
+            let first = first.is(201).body;
 
-            let mut again = shop.place(1, &id, &wish, strategy).await.is(200).clone();
+            let mut again = shop.place(1, &id, &wish, strategy).await.is(200).body;
             again["timings"] = first["timings"].clone();
-            assert_eq!(&again, first, "{strategy}");
+            assert_eq!(again, first, "{strategy}");
 
             for other in [cart("bob", &[(&event, 2)]), cart("ann", &[(&event, 1)]), cart_for(500, "ann", &[(&event, 2)])] {
-                shop.place(0, &id, &other, strategy).await.is_problem(409, "hold-mismatch");
+                shop.place(0, &id, &other, strategy).await.problem(409, "hold-mismatch");
             }
             shop.confirm(0, &id).await.is(200);
             shop.place(0, &id, &wish, strategy).await.is(200);
@@ -99,7 +99,7 @@ testkit::for_each_engine! {
         stop.reached_by(1).await;
         shop.place(0, "fast", &wish, Strategy::Atomic).await.is(201);
         stop.release().await;
-        slow.await.expect("no panic").is_problem(422, "limit-reached");
+        slow.await.expect("no panic").problem(422, "limit-reached");
         shop.close().await;
     }
 
@@ -122,7 +122,7 @@ testkit::for_each_engine! {
             // Tickets count like holds; another buyer has another limit.
             let (held, _) = ids.iter().zip(&replies).find(|(_, reply)| reply.status == 201).expect("a hold");
             shop.confirm(0, held).await.is(200);
-            shop.place(0, &format!("more-{strategy}"), &wish, strategy).await.is_problem(422, "limit-reached");
+            shop.place(0, &format!("more-{strategy}"), &wish, strategy).await.problem(422, "limit-reached");
             shop.place(0, &format!("bob-{strategy}"), &cart("bob", &[(&event, 2)]), strategy).await.is(201);
         }
         // One instance and one mutex: the limit stands inside the same section as the stock.
@@ -150,7 +150,7 @@ testkit::for_each_engine! {
             tokio::time::sleep(Duration::from_millis(200)).await;
             stop.release().await;
         });
-        next.is_problem(409, "sold-out");
+        next.problem(409, "sold-out");
         shop.place(0, "h1", &wish, Strategy::Process).await.is(200);
         let stock = shop.stock("e").await;
         assert_eq!((stock.available, stock.held), (0, 1));
@@ -163,11 +163,11 @@ testkit::for_each_engine! {
         let wish = cart("ann", &[("e", 1)]);
         let inside = [("fault", "inventory.critical-section=error=503")];
         let reply = shop.send(0, Method::PUT, "/v1/holds/h1", &inside, Some(&wish)).await;
-        reply.is_problem(503, "injected-fault");
+        reply.problem(503, "injected-fault");
         assert_eq!(shop.stock("e").await.available, 5);
 
         let after = [("fault", "inventory.after-hold=error=500")];
-        shop.send(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish)).await.is_problem(500, "injected-fault");
+        shop.send(0, Method::PUT, "/v1/holds/h1", &after, Some(&wish)).await.problem(500, "injected-fault");
         assert_eq!(shop.stock("e").await.held, 1);
         shop.place(0, "h1", &wish, Strategy::Atomic).await.is(200);
 
@@ -178,7 +178,7 @@ testkit::for_each_engine! {
             .await;
         assert!(lost.is_err(), "the answer was lost");
         assert_eq!(shop.stock("e").await.sold, 1);
-        assert_eq!(shop.confirm(0, "h1").await.is(200)["tickets"].as_array().map(Vec::len), Some(1));
+        assert_eq!(shop.confirm(0, "h1").await.is(200).body["tickets"].as_array().map(Vec::len), Some(1));
         shop.close().await;
     }
 }

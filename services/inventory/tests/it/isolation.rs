@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde_json::json;
 use sqlx::Connection as _;
-use testkit::Breakpoint;
+use testkit::{Breakpoint, Reply};
 use ticketing_types::Strategy::{self, Atomic, Optimistic, Row, Serializable, Transaction};
 
-use crate::shop::{Reply, SECTION, Shop, cart, outcomes};
+use crate::shop::{SECTION, Shop, cart, outcomes};
 
 /// Ana reads, `other` takes a seat, and then Ana writes.
 async fn after_an_outdated_read(
@@ -36,14 +36,14 @@ async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_use
     for other in [Serializable, Atomic, Optimistic, Row] {
         let [last, two, limited] = ["last", "two", "limited"].map(|name| format!("{name}-{other}"));
         shop.event(&last, 1).await;
-        after_an_outdated_read(&shop, &last, Serializable, ("ben", other)).await.is_problem(409, "sold-out");
+        after_an_outdated_read(&shop, &last, Serializable, ("ben", other)).await.problem(409, "sold-out");
         shop.event(&two, 2).await;
         after_an_outdated_read(&shop, &two, Serializable, ("ben", other)).await.is(201);
         shop.stock(&two).await.adds_up();
         shop.event_with(json!({ "id": limited, "capacity": 5, "max_per_buyer": 1 })).await;
         after_an_outdated_read(&shop, &limited, Serializable, ("ana", other))
             .await
-            .is_problem(422, "limit-reached");
+            .problem(422, "limit-reached");
     }
     shop.close().await;
 }

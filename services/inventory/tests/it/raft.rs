@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use reqwest::Method;
 use serde_json::{Value, json};
-use testkit::{Breakpoint, LockCluster, TestDb, eventually};
+use testkit::{Breakpoint, LockCluster, Reply, TestDb, eventually};
 use ticketing_types::Strategy;
 
-use crate::shop::{Reply, SECTION, Shop, cart, cart_for, outcomes};
+use crate::shop::{SECTION, Shop, cart, cart_for, outcomes};
 
 const SOON: Duration = Duration::from_secs(60);
 /// As the suite has it: nothing here takes that long.
@@ -145,7 +145,7 @@ testkit::for_each_engine! {
         eventually(SOON, "a ready instance", async || (ready().await.status == 200).then_some(())).await;
         cluster.stop_all().await;
         let refused = ready().await;
-        refused.is_problem(503, "not-ready");
+        let refused = refused.problem(503, "not-ready");
         let why = refused.body["checks"]["locks"]["detail"].as_str().expect("a reason");
         assert!(why.contains("the lock cluster did not answer"), "{why}");
         assert_eq!(refused.body["checks"]["database"]["ok"], true);
@@ -182,7 +182,7 @@ testkit::for_each_engine! {
         let mut cluster = LockCluster::start(3).await;
         let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
 
-        a_holder_is_paused(&shop, "fenced", Strategy::Raft).await.is_problem(409, "stale-fencing-token");
+        a_holder_is_paused(&shop, "fenced", Strategy::Raft).await.problem(409, "stale-fencing-token");
         let stock = shop.stock("fenced").await;
         stock.adds_up();
         assert_eq!((stock.sold, stock.held), (1, 0));
@@ -190,7 +190,7 @@ testkit::for_each_engine! {
         assert_eq!(records["stale_tokens_rejected"], 1);
         // Nothing happened, so the same hold may be asked for again.
         let again = shop.place(0, "fenced-paused", &cart("ann", &[("fenced", 1)]), Strategy::Raft).await;
-        again.is_problem(409, "sold-out");
+        again.problem(409, "sold-out");
 
         a_holder_is_paused(&shop, "unfenced", Strategy::RaftUnfenced).await.is(201);
         shop.confirm(0, "unfenced-paused").await.is(200);
@@ -215,7 +215,7 @@ testkit::for_each_engine! {
         anns_stop.release().await;
         ann.await.expect("no panic").is(201);
         bobs_stop.release().await;
-        bob.await.expect("no panic").is_problem(409, "sold-out");
+        bob.await.expect("no panic").problem(409, "sold-out");
         patient.close().await;
         let stock = shop.stock("e").await;
         stock.adds_up();

@@ -8,7 +8,7 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{Running, ServiceArgs};
-use testkit::{Breakpoint, TestDb};
+use testkit::{Breakpoint, Reply, TestDb, send};
 use ticketing_types::Strategy;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -22,35 +22,6 @@ pub(crate) struct Shop {
     pub(crate) client: Client,
     shutdown: CancellationToken,
     instances: Vec<Running>,
-}
-
-/// An answer, taken apart.
-#[derive(Debug, Clone)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
-    pub(crate) body: Value,
-    pub(crate) retry_after: bool,
-}
-
-impl Reply {
-    /// The slug of a problem; empty for anything else.
-    pub(crate) fn slug(&self) -> &str {
-        self.body["type"].as_str().and_then(|kind| kind.strip_prefix("/problems/")).unwrap_or_default()
-    }
-
-    /// Fails unless this is a problem with that status and slug.
-    #[track_caller]
-    pub(crate) fn is_problem(&self, status: u16, slug: &str) {
-        assert_eq!((self.status, self.slug()), (status, slug), "{}", self.body);
-        assert_eq!(self.body["status"], status);
-    }
-
-    /// Fails unless this has that status.
-    #[track_caller]
-    pub(crate) fn is(&self, status: u16) -> &Value {
-        assert_eq!(self.status, status, "{}", self.body);
-        &self.body
-    }
 }
 
 impl Shop {
@@ -107,7 +78,7 @@ impl Shop {
         if let Some(body) = body {
             request = request.json(body);
         }
-        read(request).await
+        send(request).await
     }
 
     /// Creates an event, for 25.00 EUR a ticket.
@@ -121,7 +92,7 @@ impl Shop {
         for (name, value) in members.as_object().expect("an object") {
             body[name] = value.clone();
         }
-        self.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.is(201).clone()
+        self.send(0, Method::POST, "/v1/events", &[], Some(&body)).await.is(201).body
     }
 
     /// Asks instance `at` for a hold.
@@ -140,7 +111,7 @@ impl Shop {
         strategy: Strategy,
     ) -> JoinHandle<Reply> {
         let request = self.client.put(format!("{}/v1/holds/{id}", self.urls[at % self.urls.len()]));
-        tokio::spawn(read(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
+        tokio::spawn(send(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
     }
 
     pub(crate) async fn confirm(&self, at: usize, id: &str) -> Reply {
@@ -154,7 +125,7 @@ impl Shop {
     /// The event as it is now.
     pub(crate) async fn stock(&self, event: &str) -> Stock {
         let reply = self.send(0, Method::GET, &format!("/v1/events/{event}"), &[], None).await;
-        let body = reply.is(200);
+        let body = reply.is(200).body;
         let number = |name: &str| body[name].as_i64().expect("a number");
         Stock {
             capacity: number("capacity"),
@@ -180,7 +151,7 @@ impl Shop {
     /// Inventory's book of the event.
     pub(crate) async fn records(&self, event: &str) -> Value {
         let reply = self.send(0, Method::GET, &format!("/v1/audit-records/{event}"), &[], None).await;
-        reply.is(200).clone()
+        reply.is(200).body
     }
 
     /// Lets `buyers` buyers want one ticket each, all at once, spread over the instances; those who get a hold
@@ -232,15 +203,6 @@ pub(crate) fn cart_for(ttl_ms: u32, buyer: &str, items: &[(&str, u32)]) -> Value
     let mut body = cart(buyer, items);
     body["ttl_ms"] = ttl_ms.into();
     body
-}
-
-pub(crate) async fn read(request: reqwest::RequestBuilder) -> Reply {
-    let response = request.send().await.expect("an answer");
-    let status = response.status().as_u16();
-    let retry_after = response.headers().contains_key("retry-after");
-    let text = response.text().await.expect("a whole body");
-    let body = serde_json::from_str(&text).unwrap_or(Value::Null);
-    Reply { status, body, retry_after }
 }
 
 /// How many replies had each outcome: "201", "409 sold-out".

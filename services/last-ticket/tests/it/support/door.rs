@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use buyers::Shop;
 use last_ticket::Ports;
-use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use testkit::{Breakpoint, eventually};
+pub(crate) use testkit::{Reply, send, try_send};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerLookup, LedgerTotals};
@@ -19,44 +19,6 @@ use ticketing_types::{EventId, PaymentId};
 pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 /// Longer than any answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(90);
-
-/// The answer to one request.
-#[derive(Debug)]
-pub(crate) struct Reply {
-    pub(crate) status: u16,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Value,
-}
-
-impl Reply {
-    /// Returns the slug of a problem, or an empty text.
-    pub(crate) fn slug(&self) -> &str {
-        let slug = |body: &Value| body["type"].as_str()?.strip_prefix("/problems/").map(str::len);
-        let len = slug(&self.body).unwrap_or(0);
-        let text = self.body["type"].as_str().unwrap_or_default();
-        &text[text.len() - len..]
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name)?.to_str().ok()
-    }
-
-    #[track_caller]
-    pub(crate) fn is(self, status: u16) -> Self {
-        assert_eq!(self.status, status, "{}", self.body);
-        self
-    }
-
-    /// Fails unless this is a complete problem of this kind (RFC 9457).
-    #[track_caller]
-    pub(crate) fn problem(self, status: u16, slug: &str) -> Self {
-        assert_eq!((self.status, self.slug()), (status, slug), "{}", self.body);
-        assert_eq!(self.header("content-type"), Some("application/problem+json"), "{}", self.body);
-        assert_eq!(self.body["status"], status, "{}", self.body);
-        assert!(self.body["title"].is_string(), "{}", self.body);
-        self
-    }
-}
 
 /// The ports of a shop.
 #[derive(Debug, Clone)]
@@ -199,8 +161,7 @@ impl Door {
 
     /// Arms a fault point in all instances.
     pub(crate) async fn arm(&self, point: &str, effect: &str) {
-        let rule = json!({ "effect": effect });
-        send(self.request(Method::PUT, &format!("/v1/faults/{point}")).json(&rule)).await.is(200);
+        self.shop.without_retries().arm(point, effect).await.unwrap();
     }
 
     /// Returns how often the instances have injected a fault at this point.
@@ -238,10 +199,8 @@ impl Door {
 
     /// Waits for a leader of the lock cluster, and returns its id.
     pub(crate) async fn lock_leader(&self) -> u64 {
-        eventually(WITHIN, "the lock cluster to have a leader", async || {
-            self.get("/v1/topology").await.body["cluster"]["leader"].as_u64()
-        })
-        .await
+        eventually(WITHIN, "the lock cluster to have a leader", async || self.shop.leader().await.unwrap())
+            .await
     }
 }
 
@@ -254,19 +213,6 @@ pub(crate) fn cart(buyer: &str, card: &str, events: &[&str]) -> Value {
 /// Returns the URL of a port.
 pub(crate) fn on(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
-}
-
-/// Sends a request and reads the answer. A body other than JSON is read as null.
-pub(crate) async fn send(request: RequestBuilder) -> Reply {
-    try_send(request).await.expect("an answer")
-}
-
-/// The same for a service that may be down.
-pub(crate) async fn try_send(request: RequestBuilder) -> Option<Reply> {
-    let response = request.send().await.ok()?;
-    let (status, headers) = (response.status().as_u16(), response.headers().clone());
-    let body = response.bytes().await.ok()?;
-    Some(Reply { status, headers, body: serde_json::from_slice(&body).unwrap_or(Value::Null) })
 }
 
 fn read<T: DeserializeOwned>(reply: Reply) -> T {

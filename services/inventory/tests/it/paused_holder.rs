@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use guard::RivalArgs;
-use testkit::{Breakpoint, LockCluster, LockServer};
+use testkit::{Breakpoint, LockCluster, LockServer, Reply};
 use ticketing_types::Strategy;
 
-use crate::shop::{Reply, SECTION, Shop, cart};
+use crate::shop::{SECTION, Shop, cart};
 
 const EVENTS: u64 = 5;
 
@@ -86,6 +86,6 @@ async fn never_oversells(shop: Shop, strategy: Strategy) {
     let (replies, oversold) = holders_are_paused(shop, strategy).await;
     assert_eq!(oversold, 0, "{strategy}");
     for reply in replies {
-        reply.is_problem(409, "stale-fencing-token");
+        reply.problem(409, "stale-fencing-token");
     }
 }

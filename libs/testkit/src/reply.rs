@@ -1,0 +1,98 @@
+//! [`Reply`]: the answer of a service to a test's request.
+
+use reqwest::RequestBuilder;
+use reqwest::header::HeaderMap;
+use serde_json::Value;
+
+/// An answer, read to its end.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Reply {
+    /// The HTTP status.
+    pub status: u16,
+    /// All headers.
+    pub headers: HeaderMap,
+    /// The body, as it was sent.
+    pub text: String,
+    /// The body as JSON, or null if it is something else.
+    pub body: Value,
+}
+
+/// Sends a request whose answer must come.
+pub async fn send(request: RequestBuilder) -> Reply {
+    Reply::to(request).await.expect("an answer")
+}
+
+/// Sends a request to a service that may be down.
+pub async fn try_send(request: RequestBuilder) -> Option<Reply> {
+    Reply::to(request).await.ok()
+}
+
+impl Reply {
+    async fn to(request: RequestBuilder) -> reqwest::Result<Self> {
+        let response = request.send().await?;
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let text = response.text().await?;
+        Ok(Self { status, headers, body: serde_json::from_str(&text).unwrap_or_default(), text })
+    }
+
+    /// Returns the value of a header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).map(|value| value.to_str().expect("a header in ASCII"))
+    }
+
+    /// Whether the status is a 2xx.
+    pub fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Whether this repeats the answer to an earlier request with the same key.
+    pub fn replayed(&self) -> bool {
+        self.header("idempotent-replayed") == Some("true")
+    }
+
+    /// Returns the id in a success, or that of the purchase which a problem names.
+    #[track_caller]
+    pub fn id(&self) -> String {
+        let id = &self.body[if self.is_success() { "id" } else { "purchase_id" }];
+        id.as_str().unwrap_or_else(|| panic!("no id in {self:?}")).to_owned()
+    }
+
+    /// Returns the status of a payment or a purchase, such as `captured`, or an empty text.
+    pub fn state(&self) -> &str {
+        self.body["status"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the slug of a problem, such as `sold-out`, or an empty text.
+    pub fn slug(&self) -> &str {
+        self.body["type"].as_str().and_then(|kind| kind.strip_prefix("/problems/")).unwrap_or_default()
+    }
+
+    /// Returns the status and the slug.
+    pub fn outcome(&self) -> (u16, &str) {
+        (self.status, self.slug())
+    }
+
+    /// Fails unless the answer has this status.
+    #[track_caller]
+    pub fn is(self, status: u16) -> Self {
+        assert_eq!(self.status, status, "{}", self.text);
+        self
+    }
+
+    /// Fails unless the body is JSON.
+    #[track_caller]
+    pub fn has_json(self) -> Self {
+        assert!(!self.body.is_null(), "no JSON in {self:?}");
+        self
+    }
+
+    /// Fails unless this is a complete problem of this kind (RFC 9457).
+    #[track_caller]
+    pub fn problem(self, status: u16, slug: &str) -> Self {
+        assert_eq!(self.outcome(), (status, slug), "{}", self.text);
+        assert_eq!(self.header("content-type"), Some("application/problem+json"), "{}", self.text);
+        assert_eq!(self.body["status"], status, "{}", self.text);
+        assert!(self.body["title"].is_string(), "{}", self.text);
+        self
+    }
+}
