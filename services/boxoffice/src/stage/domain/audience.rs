@@ -9,27 +9,30 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use service_kit::Problem;
 
-use super::ballots::{Ballots, VOTER_LEN_MAX, closed};
+use super::ballots::{Ballots, VOTER_LEN_MAX};
 use super::lab::LabView;
 use super::pages::{Owner, Pages};
-use super::poll::{AudienceView, ID_LEN_MAX, PollAnswer, PollView, Question, check_length};
+use super::poll::{Poll, closed};
+use super::question::{AudienceView, ID_LEN_MAX, PollAnswer, PollView, Question, check_length};
 
 /// How long a phone counts after its last request. A phone with a locked screen sends none.
 const JOINED_FOR: Duration = Duration::from_secs(120);
 /// How the id of a lab's poll begins.
 const LAB: &str = "lab-";
+const TOO_LATE: &str = "this poll is closed or has ended";
 
 #[derive(Default)]
 pub(crate) struct Audience {
     /// When each phone was last seen.
     phones: Ballots<Instant>,
-    poll: Option<Poll>,
+    current: Option<Asking>,
 }
 
-struct Poll {
+/// A question with its poll.
+struct Asking {
     asked: Question,
     asked_at: DateTime<Utc>,
-    answers: Ballots<usize>,
+    poll: Poll,
     owner: Option<Owner>,
     /// Set when its page has left. That page may only have lost its connection, so the answers stay until it repeats the question.
     is_hidden: bool,
@@ -51,12 +54,12 @@ impl Audience {
         now: DateTime<Utc>,
     ) -> Result<(), Problem> {
         asked.check()?;
-        self.poll = Some(match self.poll.take() {
-            Some(poll) if poll.is_continued_by(&asked, owner.as_ref()) => {
-                Poll { asked, owner, is_hidden: false, ..poll }
-            }
-            _ => Poll { asked, owner, asked_at: now, answers: Ballots::default(), is_hidden: false },
-        });
+        let (mut poll, asked_at) = match self.current.take() {
+            Some(before) if before.is_continued_by(&asked, owner.as_ref()) => (before.poll, before.asked_at),
+            _ => (Poll::new(asked.options.len()), now),
+        };
+        poll.is_closed = !asked.is_open();
+        self.current = Some(Asking { asked, asked_at, poll, owner, is_hidden: false });
         Ok(())
     }
 
@@ -64,24 +67,21 @@ impl Audience {
     pub(crate) fn answer(&mut self, answer: PollAnswer, from: SocketAddr) -> Result<(), Problem> {
         check_length("/poll", &answer.poll, ID_LEN_MAX)?;
         check_length("/phone", &answer.phone, VOTER_LEN_MAX)?;
-        let open = self.poll.as_mut().filter(|poll| poll.asked.id == answer.poll && poll.asked.is_open());
-        let poll = open.ok_or_else(|| closed("this poll is closed or has ended"))?;
-        poll.asked.check_option("/option", answer.option)?;
-        poll.answers.add(answer.phone, answer.option, from);
-        Ok(())
+        let asking = self.current.as_mut().filter(|asking| asking.asked.id == answer.poll);
+        asking.ok_or_else(|| closed(TOO_LATE))?.poll.answer(answer.phone, answer.option, from, TOO_LATE)
     }
 
     pub(crate) fn end_poll(&mut self) {
-        self.poll = None;
+        self.current = None;
     }
 
     /// Makes the question of a lab the poll. A lab whose texts do not fit a poll has none.
     pub(crate) fn follow(&mut self, lab: &LabView, now: DateTime<Utc>) {
         let mut asked = lab.poll(format!("{LAB}{}", now.timestamp_micros()));
         if let Some(before) = self.question_of_lab() {
-            let runs_again = asked.is_open() && !before.is_open();
-            if before.question == asked.question && !runs_again {
-                asked.id.clone_from(&before.id);
+            let runs_again = asked.is_open() && before.poll.is_closed;
+            if before.asked.question == asked.question && !runs_again {
+                asked.id.clone_from(&before.asked.id);
             }
         }
         if self.ask(asked, None, now).is_err() {
@@ -91,30 +91,30 @@ impl Audience {
 
     /// Closes the poll if it belongs to a lab. It stays, because the lab may still send its result.
     pub(crate) fn close_poll_of_lab(&mut self) {
-        if let Some(asked) = self.question_of_lab() {
-            asked.is_closed = true;
+        if let Some(asking) = self.question_of_lab() {
+            asking.poll.is_closed = true;
         }
     }
 
     /// Forgets the phones that have left, and hides the poll of a page that has left. Call it regularly.
     pub(crate) fn expire(&mut self, pages: &Pages, now: Instant) {
         self.phones.retain(|seen_at| now.saturating_duration_since(seen_at) <= JOINED_FOR);
-        if let Some(Poll { owner: Some(owner), is_hidden, .. }) = &mut self.poll {
+        if let Some(Asking { owner: Some(owner), is_hidden, .. }) = &mut self.current {
             *is_hidden |= pages.has_left(owner, now);
         }
     }
 
     pub(crate) fn view(&self) -> AudienceView {
-        let shown = self.poll.as_ref().filter(|poll| !poll.is_hidden);
-        AudienceView { phones: self.phones.len(), poll: shown.map(Poll::view) }
+        let shown = self.current.as_ref().filter(|asking| !asking.is_hidden);
+        AudienceView { phones: self.phones.len(), poll: shown.map(Asking::view) }
     }
 
-    fn question_of_lab(&mut self) -> Option<&mut Question> {
-        self.poll.as_mut().map(|poll| &mut poll.asked).filter(|asked| asked.id.starts_with(LAB))
+    fn question_of_lab(&mut self) -> Option<&mut Asking> {
+        self.current.as_mut().filter(|asking| asking.asked.id.starts_with(LAB))
     }
 }
 
-impl Poll {
+impl Asking {
     fn is_continued_by(&self, asked: &Question, owner: Option<&Owner>) -> bool {
         let is_other_page = self.owner.as_ref().zip(owner).is_some_and(|(old, new)| !old.is_same_page(new));
         let is_new_talk = self.is_hidden && is_other_page;
@@ -123,8 +123,8 @@ impl Poll {
 
     fn view(&self) -> PollView {
         let Question { id, question, options, right, why, .. } = self.asked.clone();
-        let (is_closed, answered) = (!self.asked.is_open(), self.answers.len());
-        let tally = right.map(|_| (0..options.len()).map(|option| self.answers.count(option)).collect());
+        let (is_closed, tally) = (self.poll.is_closed, self.poll.tally());
+        let (answered, tally) = (tally.iter().sum(), right.map(|_| tally));
         let why = why.filter(|why| is_closed && !why.is_empty());
         PollView { id, question, options, asked_at: self.asked_at, answered, is_closed, right, why, tally }
     }
@@ -135,7 +135,6 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
-    use crate::stage::domain::ballots::VOTERS_MAX;
     use crate::stage::domain::pages::ForPage;
 
     fn ask(audience: &mut Audience, right: Option<usize>, page: Option<&str>) {
@@ -176,8 +175,8 @@ mod tests {
                 ask(&mut audience, None, Some("talk"));
                 let answer = PollAnswer { poll: "sold".to_owned(), phone: "a".to_owned(), option: 2 };
                 audience.answer(answer, ([10, 0, 0, 1], 1).into()).unwrap();
-                let asked = &mut audience.poll.as_mut().unwrap().asked;
-                (asked.is_closed, asked.right) = (is_closed, right);
+                let Asking { asked, poll, .. } = audience.current.as_mut().unwrap();
+                (poll.is_closed, asked.right) = (is_closed, right);
 
                 audience.expire(&Pages::default(), Instant::now() + Duration::from_secs(3600));
                 assert!(audience.view().poll.is_none());
@@ -185,20 +184,5 @@ mod tests {
                 assert_eq!(audience.view().poll.unwrap().tally.unwrap(), [0, 0, kept], "{next_page:?}");
             }
         }
-    }
-
-    #[test]
-    fn a_client_with_many_names_displaces_neither_earlier_answers_nor_later_ones() {
-        let mut audience = Audience::default();
-        ask(&mut audience, None, None);
-        for phone in 0..VOTERS_MAX + 40 {
-            let is_flood = (30..VOTERS_MAX + 30).contains(&phone);
-            let (option, port) = if is_flood { (phone % 2, 9999) } else { (2, phone as u16) };
-            let answer = PollAnswer { poll: "sold".to_owned(), phone: phone.to_string(), option };
-            audience.answer(answer, ([10, 0, 0, 1], port).into()).unwrap();
-        }
-        ask(&mut audience, Some(2), None);
-        let poll = audience.view().poll.unwrap();
-        assert_eq!((poll.answered, poll.tally.unwrap()[2]), (VOTERS_MAX, 40));
     }
 }

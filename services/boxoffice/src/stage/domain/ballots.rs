@@ -1,4 +1,4 @@
-//! One entry for each phone, in a list of limited length: the votes of a scene, the answers to a poll, the phones that joined.
+//! One entry for each phone, in a list of limited length: the answers to a poll, or the phones that joined.
 //!
 //! Phones have no accounts, so one client can invent any number of names. A full list therefore refuses no phone. It drops an
 //! entry of the client that has the most.
@@ -6,9 +6,6 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::SocketAddr;
-
-use axum::http::StatusCode;
-use service_kit::Problem;
 
 /// Entries of one list.
 pub(super) const VOTERS_MAX: usize = 2000;
@@ -72,8 +69,4 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
             self.0.remove(at);
         }
     }
-}
-
-pub(super) fn closed(why: &str) -> Problem {
-    Problem::new(StatusCode::CONFLICT, "vote-closed").detail(why)
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
-use super::poll::Question;
+use super::question::Question;
 
 /// What the page shows of a lab, in the language of the lab.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]

@@ -5,7 +5,8 @@
 //! | [`scene`] | two purchases that the presenter runs step by step |
 //! | [`round`] | a crowd of simulated buyers, and its result |
 //! | [`room`], [`tally`] | an event that is sold to the phones, and its seats that were sold twice |
-//! | [`poll`], [`audience`], [`ballots`] | a question to the phones, and their votes |
+//! | [`audience`], [`question`] | the phones, and the presenter's question to them |
+//! | [`poll`], [`ballots`] | their answers to that question, or to the question of a scene |
 //! | [`lab`] | an experiment of the workshop, as the page shows it |
 //! | [`sales`] | the latest purchases |
 //! | [`pages`] | which browser tabs have the page open |
@@ -14,7 +15,8 @@ pub(crate) mod audience;
 mod ballots;
 pub(crate) mod lab;
 pub(crate) mod pages;
-pub(crate) mod poll;
+mod poll;
+pub(crate) mod question;
 pub(crate) mod room;
 pub(crate) mod round;
 pub(crate) mod sales;

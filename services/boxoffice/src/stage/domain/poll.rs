@@ -1,112 +1,91 @@
-//! A poll, as the API shows it: the presenter's question, the answer of a phone, and what everyone may see of both.
+//! A poll: each phone chooses one option, and may change its choice until the poll is closed.
+//!
+//! The presenter's question (`POST /v1/poll/answers`) and the vote on a scene (`POST /v1/scene/votes`) each have one. They decide
+//! when it closes, and when the phones may see the tally.
 
-use chrono::{DateTime, Utc};
-use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
+
+use axum::http::StatusCode;
 use service_kit::Problem;
-use utoipa::ToSchema;
 
-const OPTIONS_MAX: usize = 6;
-/// The longest texts, in characters. Each phone reads them once per second.
-pub(super) const ID_LEN_MAX: usize = 64;
-const QUESTION_LEN_MAX: usize = 500;
-const OPTION_LEN_MAX: usize = 200;
-const WHY_LEN_MAX: usize = 1000;
+use super::ballots::Ballots;
+use super::question::check_option;
 
-/// The body of `PUT /v1/poll`.
-#[derive(Debug, Clone, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Question {
-    /// The same id with the same number of options keeps the answers.
-    #[schema(min_length = 1, max_length = 64)]
-    pub(super) id: String,
-    #[schema(min_length = 1, max_length = 500)]
-    pub(super) question: String,
-    /// Each has 1 to 200 characters.
-    #[schema(min_items = 2, max_items = 6)]
-    pub(super) options: Vec<String>,
-    /// Refuses further answers.
-    #[serde(default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Poll {
+    options: usize,
+    answers: Ballots<usize>,
     pub(super) is_closed: bool,
-    /// The index of the right option, from 0. It closes the poll, and shows the tally.
-    pub(super) right: Option<usize>,
-    /// The explanation of the result. Phones get it when the poll is closed.
-    #[schema(max_length = 1000)]
-    pub(super) why: Option<String>,
 }
 
-/// The body of `POST /v1/poll/answers`.
-#[derive(Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct PollAnswer {
-    /// The id of the poll, so that a late answer does not count for the next question.
-    #[schema(min_length = 1, max_length = 64)]
-    pub(super) poll: String,
-    /// A random name. A later answer with the same name replaces this one.
-    #[schema(min_length = 1, max_length = 64)]
-    pub(super) phone: String,
-    /// The index of the chosen option, from 0.
-    pub(super) option: usize,
-}
-
-/// The phones and their question. Everyone may read this, so it has no name of a phone.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct AudienceView {
-    /// How many phones have called in the last two minutes, up to 2,000.
-    pub(super) phones: usize,
-    pub(super) poll: Option<PollView>,
-}
-
-/// A poll.
-#[derive(Debug, Serialize, ToSchema)]
-pub(super) struct PollView {
-    pub(super) id: String,
-    pub(super) question: String,
-    pub(super) options: Vec<String>,
-    pub(super) asked_at: DateTime<Utc>,
-    /// How many phones have answered, up to 2,000.
-    pub(super) answered: usize,
-    pub(super) is_closed: bool,
-    /// The index of the right option. Null while it is not known.
-    pub(super) right: Option<usize>,
-    /// Null while the poll is open.
-    pub(super) why: Option<String>,
-    /// The number of answers for each option. Null until the right option is known.
-    pub(super) tally: Option<Vec<usize>>,
-}
-
-impl Question {
-    pub(super) fn is_open(&self) -> bool {
-        !self.is_closed && self.right.is_none()
+impl Poll {
+    pub(super) fn new(options: usize) -> Self {
+        Self { options, answers: Ballots::default(), is_closed: false }
     }
 
-    /// Checks the limits.
-    pub(super) fn check(&self) -> Result<(), Problem> {
-        check_length("/id", &self.id, ID_LEN_MAX)?;
-        check_length("/question", &self.question, QUESTION_LEN_MAX)?;
-        if !(2..=OPTIONS_MAX).contains(&self.options.len()) {
-            return Err(Problem::invalid("/options", format!("a poll has 2 to {OPTIONS_MAX} options")));
+    /// Counts an answer that has arrived on the connection `from`. A closed poll refuses it with the words `if_closed`.
+    pub(super) fn answer(
+        &mut self,
+        phone: String,
+        option: usize,
+        from: SocketAddr,
+        if_closed: &str,
+    ) -> Result<(), Problem> {
+        if self.is_closed {
+            return Err(closed(if_closed));
         }
-        for (at, option) in self.options.iter().enumerate() {
-            check_length(&format!("/options/{at}"), option, OPTION_LEN_MAX)?;
-        }
-        if let Some(why) = self.why.as_ref().filter(|why| !why.is_empty()) {
-            check_length("/why", why, WHY_LEN_MAX)?;
-        }
-        self.right.map_or(Ok(()), |right| self.check_option("/right", right))
-    }
-
-    pub(super) fn check_option(&self, pointer: &str, index: usize) -> Result<(), Problem> {
-        let last = self.options.len() - 1;
-        if index > last {
-            return Err(Problem::invalid(pointer, format!("the index of an option, from 0 to {last}")));
-        }
+        check_option("/option", option, self.options)?;
+        self.answers.add(phone, option, from);
         Ok(())
     }
+
+    /// Returns the number of answers for each option.
+    pub(super) fn tally(&self) -> Vec<usize> {
+        (0..self.options).map(|option| self.answers.count(option)).collect()
+    }
 }
 
-pub(super) fn check_length(pointer: &str, text: &str, max: usize) -> Result<(), Problem> {
-    if !(1..=max).contains(&text.chars().count()) {
-        return Err(Problem::invalid(pointer, format!("a text of 1 to {max} characters")));
+pub(super) fn closed(why: &str) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "vote-closed").detail(why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stage::domain::ballots::VOTERS_MAX;
+
+    fn answer(poll: &mut Poll, phone: usize, option: usize, host: u8, port: usize) {
+        poll.answer(phone.to_string(), option, ([10, 0, 0, host], port as u16).into(), "").expect("open");
     }
-    Ok(())
+
+    #[test]
+    fn each_phone_counts_once_and_their_number_is_limited() {
+        let mut poll = Poll::new(2);
+        (0..VOTERS_MAX).for_each(|phone| answer(&mut poll, phone, 1, 1, 1));
+        answer(&mut poll, 7, 0, 1, 1);
+        assert_eq!(poll.tally(), [1, VOTERS_MAX - 1]);
+        answer(&mut poll, VOTERS_MAX, 0, 1, 1);
+        assert_eq!(poll.tally(), [2, VOTERS_MAX - 2]);
+    }
+
+    #[test]
+    fn behind_one_address_a_flood_replaces_neither_earlier_answers_nor_later_ones() {
+        for has_one_connection in [true, false] {
+            let mut poll = Poll::new(3);
+            for phone in 0..VOTERS_MAX + 40 {
+                let flood = if has_one_connection { (phone % 2, 9999) } else { (0, phone) };
+                let (option, port) = if (30..VOTERS_MAX + 30).contains(&phone) { flood } else { (2, phone) };
+                answer(&mut poll, phone, option, 1, port);
+            }
+            assert_eq!((poll.answers.len(), poll.tally()[2]), (VOTERS_MAX, 40));
+        }
+    }
+
+    #[test]
+    fn a_client_with_a_new_connection_for_each_answer_replaces_only_its_own() {
+        let mut poll = Poll::new(2);
+        (0..3).for_each(|phone| answer(&mut poll, phone, 0, 1, 1));
+        (3..VOTERS_MAX + 10).for_each(|phone| answer(&mut poll, phone, 1, 2, phone));
+        assert_eq!(poll.tally(), [3, VOTERS_MAX - 3]);
+    }
 }

@@ -13,7 +13,7 @@ use utoipa::IntoParams;
 
 use super::connection;
 use crate::stage::domain::pages::ForPage;
-use crate::stage::domain::poll::{AudienceView, PollAnswer, Question};
+use crate::stage::domain::question::{AudienceView, PollAnswer, Question};
 use crate::stage::state::Stage;
 
 #[derive(Deserialize, IntoParams)]

@@ -25,6 +25,7 @@ use self::column::{Column, KeepAlive};
 pub(crate) use self::setup::{Challenge, Setup};
 use self::votes::Votes;
 pub(crate) use self::votes::{KeptVotes, Vote};
+use super::poll::Poll;
 use crate::domain::audit::{Statement, is_complete};
 
 /// What the presenter does.
@@ -57,7 +58,9 @@ pub(crate) struct Scene {
     pub(crate) statements: Option<Vec<Statement>>,
     /// Whether the phones ask for a guess.
     has_vote: bool,
-    pub(crate) votes: Votes,
+    #[serde(serialize_with = "votes::serialize")]
+    #[schema(value_type = Votes)]
+    pub(crate) votes: Poll,
     /// From the audit, when both purchases have ended.
     pub(crate) result: Option<SceneResult>,
 }
@@ -95,7 +98,7 @@ impl Scene {
             lock: if setup.has_lock() { LockState::Unknown } else { LockState::Unused },
             statements: Some(Vec::new()),
             has_vote,
-            votes: Votes::default(),
+            votes: Poll::new(votes::OPTIONS),
             result: None,
         }
     }
@@ -172,7 +175,7 @@ impl Scene {
 
     /// Takes over what the services have reported. Votes may have arrived meanwhile, and stay.
     pub(crate) fn update(&mut self, newer: Self) {
-        *self = Self { votes: std::mem::take(&mut self.votes), ..newer };
+        self.votes = std::mem::replace(self, newer).votes;
         column::number(&mut self.columns);
         let lost_a_reply = |column: &Column| column.loses_reply && column.is_charging();
         self.votes.is_closed =

@@ -142,7 +142,7 @@ impl Scenes {
         let mut counted = Err(no_scene());
         self.change(|shown| {
             if let Some(scene) = shown {
-                counted = scene.votes.add(vote, from);
+                counted = vote.add_to(&mut scene.votes, from);
             }
         });
         counted

@@ -1,0 +1,111 @@
+//! A poll, as the API shows it: the presenter's question, the answer of a phone, and what everyone may see of both.
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+use service_kit::Problem;
+use utoipa::ToSchema;
+
+const OPTIONS_MAX: usize = 6;
+/// The longest texts, in characters. Each phone reads them once per second.
+pub(super) const ID_LEN_MAX: usize = 64;
+const QUESTION_LEN_MAX: usize = 500;
+const OPTION_LEN_MAX: usize = 200;
+const WHY_LEN_MAX: usize = 1000;
+
+/// The body of `PUT /v1/poll`.
+#[derive(Debug, Clone, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Question {
+    /// The same id with the same number of options keeps the answers.
+    #[schema(min_length = 1, max_length = 64)]
+    pub(super) id: String,
+    #[schema(min_length = 1, max_length = 500)]
+    pub(super) question: String,
+    /// Each has 1 to 200 characters.
+    #[schema(min_items = 2, max_items = 6)]
+    pub(super) options: Vec<String>,
+    /// Refuses further answers.
+    #[serde(default)]
+    pub(super) is_closed: bool,
+    /// The index of the right option, from 0. It closes the poll, and shows the tally.
+    pub(super) right: Option<usize>,
+    /// The explanation of the result. Phones get it when the poll is closed.
+    #[schema(max_length = 1000)]
+    pub(super) why: Option<String>,
+}
+
+/// The body of `POST /v1/poll/answers`.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PollAnswer {
+    /// The id of the poll, so that a late answer does not count for the next question.
+    #[schema(min_length = 1, max_length = 64)]
+    pub(super) poll: String,
+    /// A random name. A later answer with the same name replaces this one.
+    #[schema(min_length = 1, max_length = 64)]
+    pub(super) phone: String,
+    /// The index of the chosen option, from 0.
+    pub(super) option: usize,
+}
+
+/// The phones and their question. Everyone may read this, so it has no name of a phone.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct AudienceView {
+    /// How many phones have called in the last two minutes, up to 2,000.
+    pub(super) phones: usize,
+    pub(super) poll: Option<PollView>,
+}
+
+/// A poll.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct PollView {
+    pub(super) id: String,
+    pub(super) question: String,
+    pub(super) options: Vec<String>,
+    pub(super) asked_at: DateTime<Utc>,
+    /// How many phones have answered, up to 2,000.
+    pub(super) answered: usize,
+    pub(super) is_closed: bool,
+    /// The index of the right option. Null while it is not known.
+    pub(super) right: Option<usize>,
+    /// Null while the poll is open.
+    pub(super) why: Option<String>,
+    /// The number of answers for each option. Null until the right option is known.
+    pub(super) tally: Option<Vec<usize>>,
+}
+
+impl Question {
+    pub(super) fn is_open(&self) -> bool {
+        !self.is_closed && self.right.is_none()
+    }
+
+    /// Checks the limits.
+    pub(super) fn check(&self) -> Result<(), Problem> {
+        check_length("/id", &self.id, ID_LEN_MAX)?;
+        check_length("/question", &self.question, QUESTION_LEN_MAX)?;
+        if !(2..=OPTIONS_MAX).contains(&self.options.len()) {
+            return Err(Problem::invalid("/options", format!("a poll has 2 to {OPTIONS_MAX} options")));
+        }
+        for (at, option) in self.options.iter().enumerate() {
+            check_length(&format!("/options/{at}"), option, OPTION_LEN_MAX)?;
+        }
+        if let Some(why) = self.why.as_ref().filter(|why| !why.is_empty()) {
+            check_length("/why", why, WHY_LEN_MAX)?;
+        }
+        self.right.map_or(Ok(()), |right| check_option("/right", right, self.options.len()))
+    }
+}
+
+pub(super) fn check_option(pointer: &str, index: usize, options: usize) -> Result<(), Problem> {
+    if index >= options {
+        return Err(Problem::invalid(pointer, format!("the index of an option, from 0 to {}", options - 1)));
+    }
+    Ok(())
+}
+
+pub(super) fn check_length(pointer: &str, text: &str, max: usize) -> Result<(), Problem> {
+    if !(1..=max).contains(&text.chars().count()) {
+        return Err(Problem::invalid(pointer, format!("a text of 1 to {max} characters")));
+    }
+    Ok(())
+}
