@@ -6,7 +6,7 @@
 //!
 //! | path | what it does |
 //! |---|---|
-//! | `/`, `/notes`, `/explore`, `/workbench`, `/buy`, `/assets/…` | the page: the talk, its notes, the views, the tools, the phone |
+//! | `/`, `/notes`, `/explore`, `/buy`, `/assets/…` | the page: the talk, its notes, "Explore" (also at `/workbench`), the phone |
 //! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
 //! | `/v1/cluster/log` | the last log entries of every lock node |

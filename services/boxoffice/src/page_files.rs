@@ -8,7 +8,9 @@ use include_dir::{Dir, include_dir};
 static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/src/page");
 
 /// A file by which a folder is recognised as the page.
-const MARK: &str = "stage.html";
+const EXPLORE: &str = "explore/explore.html";
+/// The same file in a folder that was copied from version 0.4.
+const OLDER_EXPLORE: &str = "stage.html";
 
 #[derive(Clone)]
 pub(crate) enum PageFiles {
@@ -24,11 +26,24 @@ impl PageFiles {
             return Ok(Self::BuiltIn);
         };
         anyhow::ensure!(
-            folder.join(MARK).is_file(),
-            "--page-dir {} has no {MARK}; in the repository, the page is in services/boxoffice/src/page",
+            folder.join(EXPLORE).is_file() || folder.join(OLDER_EXPLORE).is_file(),
+            "--page-dir {} has no {EXPLORE}; in the repository, the page is in services/boxoffice/src/page",
             folder.display()
         );
         Ok(Self::Folder(folder.canonicalize()?))
+    }
+
+    /// Returns the addresses that people open, and their files.
+    pub(crate) fn pages(&self) -> [(&'static str, &'static str); 5] {
+        let is_older = matches!(self, Self::Folder(folder) if !folder.join(EXPLORE).is_file());
+        [
+            ("/", "talk/talk.html"),
+            ("/notes", "talk/notes.html"),
+            ("/explore", if is_older { OLDER_EXPLORE } else { EXPLORE }),
+            // The page changes this address itself. A redirect that names a tab would drop the presenter's `#token=…`.
+            ("/workbench", if is_older { "workbench.html" } else { EXPLORE }),
+            ("/buy", "phone/phone.html"),
+        ]
     }
 
     /// Returns a file such as `talk/talk.html`. Hidden files, and files outside of the folder, count as missing.

@@ -23,14 +23,6 @@ use crate::public_url::{PublicUrl, is_loopback};
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// The addresses that people open, and their files.
-const PAGES: [(&str, &str); 5] = [
-    ("/", "talk/talk.html"),
-    ("/notes", "talk/notes.html"),
-    ("/explore", "stage.html"),
-    ("/workbench", "workbench.html"),
-    ("/buy", "phone/phone.html"),
-];
 pub(super) const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The decimal places of each currency. Those of the browser differ from ISO 4217, for example for COP.
@@ -60,7 +52,7 @@ static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
 pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
     let mut router =
         Router::new().route("/qr.svg", get(qr).with_state(public_url)).route("/assets/{*file}", get(file));
-    for (path, name) in PAGES {
+    for (path, name) in files.pages() {
         router =
             router.route(path, get(move |files: State<PageFiles>| file(files, ApiPath(name.to_owned()))));
     }
@@ -68,7 +60,7 @@ pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
 }
 
 #[derive(Deserialize)]
-struct Stage {
+struct QrQuery {
     /// Scheme, host and port in the browser's address bar. Behind a proxy, `Host` may name an address that only the proxy reaches.
     origin: Option<String>,
 }
@@ -77,12 +69,12 @@ struct Stage {
 async fn qr(
     State(public_url): State<PublicUrl>,
     headers: HeaderMap,
-    ApiQuery(stage): ApiQuery<Stage>,
+    ApiQuery(query): ApiQuery<QrQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let origin = input::http_url(stage.origin.as_deref().unwrap_or(host))
+    let origin = input::http_url(query.origin.as_deref().unwrap_or(host))
         .map_err(|why| Problem::invalid("/origin", why))?;
-    let is_chosen = stage.origin.is_some() && !is_loopback(&origin);
+    let is_chosen = query.origin.is_some() && !is_loopback(&origin);
     let origin = public_url.current().filter(|_| !is_chosen).unwrap_or(origin);
     let code = QrCode::new(format!("{origin}/buy"))
         .map_err(|_| Problem::invalid("/origin", "the address is too long for a QR code"))?;

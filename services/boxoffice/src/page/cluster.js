@@ -3,7 +3,8 @@
 import { byId, make, say } from "./dom.js";
 import * as faults from "./faults.js";
 import * as live from "./live.js";
-import { dismiss, shopHasAnswered } from "./notice.js";
+import { dismiss, shopHasAnswered } from "./explore/notice.js";
+import { icon, picture } from "./pictures/draw.js";
 import { hideUnavailable } from "./strategies.js";
 import { judgeCluster } from "./verdicts.js";
 import { ifEnglish, t } from "./words.js";
@@ -68,7 +69,8 @@ export function show() {
 function showNode({ status, hosted_by: host }, id, now) {
   if (!cards.has(id)) {
     const [place, role, details] = [make("small", { class: "host" }), make("span"), make("small")];
-    const card = make("li", {}, make("strong", {}, t("Node {0}", id)), place, role, details, faults.isolation(id));
+    const drawing = picture(t("Lock node"), [icon("crown", 0, -27, 0.8, "crown"), icon("member", 0, 0)], [-26, -52, 52, 78]);
+    const card = make("li", {}, drawing, make("strong", {}, t("Node {0}", id)), place, role, details, faults.isolation(id));
     cards.set(id, { card, place, role, details });
     byId("nodes").append(card);
   }
@@ -108,9 +110,8 @@ function showLocks(locks) {
     const queue = make("div", { class: "queue" }, make("span", { class: holder ? "person holder" : "person" }, first));
     queue.append(...waiters.map((waiter) => make("span", { class: "person" }, waiter.label)));
     if (waiting > waiters.length) queue.append(make("span", { class: "more" }, t("and {0} more", waiting - waiters.length)));
-    // Only the workbench shows the id in a name such as `payment/1f0c…`.
-    const shown = document.body.matches(".stage") ? name.replace(/\/.+/, "/…") : name;
-    return make("li", {}, make("span", { class: "name" }, shown), make("span", { class: "aside" }, ` ${t("{0} waiting", waiting)}`), queue);
+    const [kind, id] = name.split(/(?<=\/)(.*)/s);
+    return make("li", {}, make("span", { class: "name" }, kind, make("span", { class: "id" }, id)), make("span", { class: "aside" }, ` ${t("{0} waiting", waiting)}`), queue);
   });
   byId("locks").replaceChildren(...(lines.length ? lines : [make("li", { class: "empty" }, t("No lock is held."))]));
 }

@@ -29,9 +29,6 @@ export function say(element, text) {
 export const look = (verdict) =>
   ({ pass: "good", fail: "bad", unknown: "unsure", "race reproduced": "bad", "race not reproduced": "plain" })[verdict] ?? "plain";
 
-/** Creates a coloured label for a verdict. */
-export const badge = (verdict) => make("span", { class: `verdict ${look(verdict)}` }, t(verdict));
-
 /** Formats milliseconds. */
 export const ms = (value) => (value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${Math.round(value)} ms`);
 

@@ -3,7 +3,7 @@
 import { ask } from "./api.js";
 import { byId, make, say } from "./dom.js";
 import { PAGE } from "./live.js";
-import { succeeded } from "./notice.js";
+import { succeeded } from "./explore/notice.js";
 import { t } from "./words.js";
 
 const SWITCHES = [
@@ -50,7 +50,7 @@ export async function refresh() {
     box.disabled = !body.enabled;
   }
   for (const button of document.querySelectorAll("button.isolation")) showIsolation(button);
-  if (byId("no-faults")) byId("no-faults").hidden = body.enabled;
+  byId("no-faults").hidden = body.enabled;
 }
 
 /** Sets a fault at a point until the page is closed, or removes it if there is no rule. Returns whether that worked. */

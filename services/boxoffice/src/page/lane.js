@@ -1,9 +1,9 @@
 // One half of the stage: the newest sale with one strategy. Shows its hall, and its state in a sentence.
 
 import { byId, make, say } from "./dom.js";
-import { easel } from "./easel.js";
+import { easel } from "./explore/easel.js";
 import { drawHall, seatBuyers } from "./pictures/hall.js";
-import { describe, lookOfRound } from "./rounds.js";
+import { describe, lookOfRound } from "./explore/rounds.js";
 import { STRATEGIES } from "./strategy-list.js";
 import { t } from "./words.js";
 

@@ -1,4 +1,4 @@
-// A scene, as `/v1/scene` describes it, and its sentences. The stage and the phones use them.
+// A scene, as `/v1/scene` describes it, and its sentences. The talk, "Explore" and the phones use them.
 
 import { explain, ifEnglish, t } from "./words.js";
 

@@ -2,26 +2,23 @@
 
 import { ask, freshKey } from "./api.js";
 import { listen } from "./cluster.js";
-import { byId, make, say, switchTheme, refuseSeparators } from "./dom.js";
+import { byId, make, say } from "./dom.js";
 import * as faults from "./faults.js";
-import { explainRefusals } from "./forms.js";
 import { followInvitation, invitation } from "./invitation.js";
 import { drawPoll, showLab } from "./lab.js";
 import { Lane } from "./lane.js";
-import * as log from "./log.js";
-import * as money from "./money.js";
-import { dismiss, succeeded } from "./notice.js";
-import { play } from "./rounds.js";
-import * as steps from "./steps.js";
+import * as log from "./explore/log.js";
+import * as money from "./explore/money.js";
+import { dismiss, succeeded } from "./explore/notice.js";
+import { play } from "./explore/rounds.js";
+import * as steps from "./explore/steps.js";
 import { STRATEGIES } from "./strategy-list.js";
 import * as timeline from "./timeline.js";
 import { lookOf, sideBySide } from "./verdicts.js";
-import { whileShown } from "./view.js";
-import { t, translate } from "./words.js";
+import { t } from "./words.js";
 
 /** These strategies can sell a seat twice. Their rounds are on the left. */
 const WEAK = STRATEGIES.filter(({ isSafe }) => !isSafe).map(({ name }) => name);
-const FAULTS_REFRESH_MS = 2000;
 const KEPT_EVENTS = 40;
 const lanes = [false, true].map((isSafe) => new Lane(isSafe, (lane) => run([lane])));
 const rounds = new Map();
@@ -97,7 +94,7 @@ function showScores() {
   const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
     const numbers = result ? [result.sold, result.oversold] : [t(status), ""];
-    const audit = make("a", { href: `/workbench?event=${event}#audit` }, t(lookOf(result) === "unsure" ? "unknown" : (result?.verdict ?? "Audit")));
+    const audit = make("a", { href: `/explore?event=${event}#audit` }, t(lookOf(result) === "unsure" ? "unknown" : (result?.verdict ?? "Audit")));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
     return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
   });
@@ -199,37 +196,20 @@ function receiveLab(lab) {
   showPanel();
 }
 
-function showPanel() {
-  for (const menu of ["#views", "#tabs"]) {
-    const links = [...document.querySelectorAll(`${menu} a`)];
-    const chosen = links.find((link) => link.hash === location.hash) ?? (menu === "#views" && links[0]);
-    for (const link of links) {
-      byId(link.hash.slice(1)).hidden = link !== chosen;
-      link.ariaCurrent = link === chosen;
-    }
-  }
-  if (["#cluster", "#faults", "#log"].includes(location.hash)) faults.refresh();
+export function showPanel() {
   showInvitation();
   showTimeline();
 }
 
-translate();
-switchTheme();
-refuseSeparators();
-explainRefusals();
-for (const part of [faults, money, log, steps]) part.start();
-// The line of states counts isolated nodes in every view, so it must learn when they are back.
-const needsFaults = () => faults.isolated().length || ["cluster", "faults", "log"].some((id) => !byId(id).closest("[hidden]"));
-whileShown(document.body, FAULTS_REFRESH_MS, async () => needsFaults() && faults.refresh());
-byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
-byId("lanes").addEventListener("change", showTimeline);
-byId("lanes").append(...lanes.map((lane) => lane.card));
-byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((lane) => lane.move()));
-byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
-byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
-for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
-followInvitation(showInvitation);
-addEventListener("hashchange", showPanel);
-addEventListener("resize", showTimeline);
-showPanel();
-listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });
+export function start() {
+  byId("clear").addEventListener("click", async () => succeeded(await ask("DELETE", "/v1/stage")));
+  byId("lanes").addEventListener("change", showTimeline);
+  byId("lanes").append(...lanes.map((lane) => lane.card));
+  byId("send").elements.capacity.addEventListener("input", () => lanes.forEach((lane) => lane.move()));
+  byId("send").addEventListener("submit", (event) => { event.preventDefault(); run(lanes); });
+  byId("slowly").addEventListener("click", () => lanes.forEach((_, at) => timeline.playSlowly(byId(`race-${at}`))));
+  for (const button of document.querySelectorAll("#phones [value]")) button.addEventListener("click", () => sellToRoom(button.value));
+  followInvitation(showInvitation);
+  addEventListener("resize", showTimeline);
+  listen({ open: readRounds, cleared: receiveCleared, lab: receiveLab, round: receiveRound, sales: addSales });
+}

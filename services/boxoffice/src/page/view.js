@@ -1,4 +1,4 @@
-// What the views of the stage have in common: elements, and work that runs only while a view is shown.
+// What all views have in common: elements, and work that runs only while a view is shown.
 
 /**
  * Returns an element that the HTML must have.

@@ -4,13 +4,12 @@ import PHONE from "./phone/spanish.js";
 import RACE from "./pictures/spanish/race.js";
 import RAFT from "./pictures/spanish/raft.js";
 import SALE from "./pictures/spanish/sale.js";
-import { STAGE } from "./spanish.js";
-import { PROBLEMS } from "./spanish-problems.js";
-import { WORKBENCH } from "./spanish-workbench.js";
+import { PROBLEMS } from "./spanish/problems.js";
+import SHARED from "./spanish/shared.js";
 import { browserStorage } from "./storage.js";
 import TALK from "./talk/spanish.js";
 
-const SPANISH = { ...STAGE, ...WORKBENCH, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
+export const SPANISH = { ...SHARED, ...RACE, ...RAFT, ...SALE, ...PHONE, ...TALK };
 
 const chosen = new URLSearchParams(location.search).get("lang");
 if (chosen) browserStorage.setItem("lang", chosen);
@@ -52,7 +51,11 @@ export function translate() {
   other.textContent = other.lang.toUpperCase();
   other.title = isSpanish ? "English" : "Español";
   other.href = `?lang=${other.lang}`;
-  other.addEventListener("click", () => { other.hash = location.hash; });
+  other.addEventListener("click", () => {
+    const address = new URL(location.href);
+    address.searchParams.set("lang", other.lang);
+    other.href = address;
+  });
 }
 
 const NAMES = `Ana Ben Carla Dan Eva Finn Gina Hugo Ines Jan Kira Leo Mia Nico Olga Paul Rosa Sam Tina Uma Vera Will Xenia

@@ -46,18 +46,24 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
 async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     let parent = tempfile::tempdir().expect("a folder");
     let folder = parent.path().join("page");
-    std::fs::create_dir_all(folder.join("talk")).expect("a folder");
+    std::fs::create_dir_all(folder.join("explore")).expect("a folder");
     let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).expect("a file");
     let settings = Config { page: PageArgs { page_dir: Some(folder.clone()) }, ..config() };
     let refusal = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
-    assert!(refusal.to_string().contains("has no stage.html"), "{refusal}");
+    assert!(refusal.to_string().contains("has no explore/explore.html"), "{refusal}");
 
-    write("stage.html", "before the edit");
+    let pages_of_0_4 = [("stage.html", "/explore"), ("workbench.html", "/workbench")];
+    for (name, path) in pages_of_0_4 {
+        write(name, name);
+        assert_eq!(Door::open(settings.clone()).await.get(path).await.text().await.expect("text"), name);
+    }
+
+    write("explore/explore.html", "before the edit");
     let door = Door::open(settings).await;
     for (name, path, media_type) in [
-        ("stage.html", "/explore", "text/html; charset=utf-8"),
-        ("talk/new.js", "/assets/talk/new.js", "text/javascript; charset=utf-8"),
-        ("talk/new.woff2", "/assets/talk/new.woff2", "font/woff2"),
+        ("explore/explore.html", "/explore", "text/html; charset=utf-8"),
+        ("explore/new.js", "/assets/explore/new.js", "text/javascript; charset=utf-8"),
+        ("explore/new.woff2", "/assets/explore/new.woff2", "font/woff2"),
     ] {
         write(name, "edited");
         let response = door.get(path).await;
@@ -69,9 +75,15 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     write(".hidden.js", "private");
     let outside = parent.path().join("outside.js");
     std::os::unix::fs::symlink(&outside, folder.join("link.js")).expect("a link");
-    for name in
-        ["..%2Foutside.js", outside.to_str().expect("text"), "link.js", ".hidden.js", "talk", "api.js", "%00"]
-    {
+    for name in [
+        "..%2Foutside.js",
+        outside.to_str().expect("text"),
+        "link.js",
+        ".hidden.js",
+        "explore",
+        "api.js",
+        "%00",
+    ] {
         assert_eq!(door.get(&format!("/assets/{name}")).await.status(), 404, "{name}");
     }
 }

@@ -33,8 +33,8 @@ test("instances come and go", (t) => withShop(async ({ shop, visit }) => {
   await page.addInitScript(editStream);
   const scale = (count) => eventually(() => page.evaluate((count) => window.scale(count), count));
 
-  await t.test("the workbench has a dot for each, and a service without any is not well", async () => {
-    await page.goto("/workbench");
+  await t.test("Locks has a dot for each, and a service without any is not well", async () => {
+    await page.goto("/explore#lock");
     await scale(8);
     await shows(page, "#chip-instances.good", "13 of 13 instances ready");
     assert.equal(await page.locator(".lamp[title^=shop-inventory]").count(), 8);

@@ -60,8 +60,8 @@ function findFaults() {
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
     const { data, parentElement: element } = texts.currentNode;
-    // Older scores scroll.
-    if (!data.trim() || !element.checkVisibility() || element.closest(".sr, svg, option, #score-rows tr:nth-child(n + 4)")) continue;
+    // Older scores and answers scroll.
+    if (!data.trim() || !element.checkVisibility() || element.closest(".sr, svg, option, #answers li + li, #score-rows tr:nth-child(n + 4)")) continue;
     const [style, box, range] = [getComputedStyle(element), boxOf(element), new Range()];
     const [ink, paper, size] = [light(style.color), light(getComputedStyle(box).backgroundColor), parseFloat(style.fontSize)];
     if (Math.max(ink, paper) / Math.min(ink, paper) < 4.5) faults.push(`"${data}" is faint`);

@@ -65,7 +65,7 @@ test("the log", (t) => withShop(async ({ shop, visit, present }) => {
   });
 
   await t.test("a new watch finds the stuck entry, and knows the buyers", () => eventually(async () => {
-    const view = await page.evaluate(async () => new (await import("/assets/log-watch.js")).LogWatch().read());
+    const view = await page.evaluate(async () => new (await import("/assets/log/watch.js")).LogWatch().read());
     assert.deepEqual([view.fate, view.isolated, view.members.map(({ id }) => id)], ["stuck", [order[0]], order]);
     assert.equal(view.members.find(({ id }) => id === view.leader).rows.at(-1).buyer, "Ben");
   }));
@@ -147,7 +147,7 @@ async function report(page, { logs, first, locks = [] }) {
   };
   for (const [path, json] of Object.entries(answers)) await page.route(`**/v1/${path}*`, (route) => route.fulfill({ json }));
   return page.evaluate(async () => {
-    const [{ LogWatch }, { drawRaft }] = await Promise.all([import("/assets/log-watch.js"), import("/assets/pictures/raft.js")]);
+    const [{ LogWatch }, { drawRaft }] = await Promise.all([import("/assets/log/watch.js"), import("/assets/pictures/raft.js")]);
     const view = await (window.watch ??= new LogWatch()).read();
     document.getElementById("log-picture").replaceChildren();
     document.getElementById("money").replaceChildren(drawRaft(JSON.parse(JSON.stringify(view))));

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import test from "node:test";
-import { press, shows, withShop } from "./browser.mjs";
+import { openTab, press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { eventually } from "./shop.mjs";
 
@@ -12,38 +12,40 @@ const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
 const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 /** The same in both languages. */
 const SAME = ["Last Ticket", "API", "ES", "No", "(Compose:", "token {0}", "Ana", "Ben", "Gala", "Ticket Sans", "A", "B", "English", "Español"];
+const ONLY_EXPLORE = /^(explore\/|(cluster|faults|lab|lane|stage|timeline)\.js)/;
 
 test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
   const page = await visit(`/explore?lang=es#token=${shop.token}`);
-  const files = found(read("page/words.js"), /from "\.\/(.*spanish.*)"/g);
-  const untranslated = (texts) => page.evaluate(async ([files, all]) => {
-    const modules = await Promise.all(files.map((file) => import(`/assets/${file}`)));
-    const tables = Object.assign({}, ...modules.flatMap(Object.values));
+  const untranslated = (where, texts) => where.evaluate(async (all) => {
+    const { SPANISH: tables } = await import("/assets/words.js");
     const places = (text) => String(text.match(/\{\d\}/g)?.sort());
     return all.filter((text) => !tables[text] || places(tables[text]) !== places(text));
-  }, [files, [...new Set(texts)].filter((text) => !SAME.includes(text))]);
+  }, [...new Set(texts)].filter((text) => !SAME.includes(text)));
 
-  await t.test("every text of the HTML and of the code has a translation", async () => {
-    const texts = [];
+  await t.test("every text of the HTML and of the code has a translation, and phones do not load those of Explore", async () => {
+    const [texts, shared] = [[], []];
     // The script of the talk has its own file for each language, and requirements.js has both.
     for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk\/script).*\.(html|js)$/.test(name))) {
-      const text = read(`page/${name}`);
+      const [text, list] = [read(`page/${name}`), ONLY_EXPLORE.test(name) ? texts : shared];
       if (name.endsWith(".html")) {
         const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");
-        texts.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
+        list.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
       } else if (!/spanish|^docs|^requirements/.test(name)) {
         const code = text.replace(/^\s*(\/\/|\/?\*).*/gm, "");
         const literals = found(code, /("(?:[^"\\\n]|\\.)*")/g).map((literal) => JSON.parse(literal));
-        texts.push(...found(code, /\bt\(("(?:[^"\\]|\\.)*")/g).map((literal) => JSON.parse(literal)));
-        texts.push(...literals.filter((literal) => /^[A-Z][a-z]*( |$)|^[a-z_-]+: [a-z]|\{0\}/.test(literal)));
+        list.push(...found(code, /\bt\(("(?:[^"\\]|\\.)*")/g).map((literal) => JSON.parse(literal)));
+        list.push(...literals.filter((literal) => /^[A-Z][a-z]*( |$)|^[a-z_-]+: [a-z]|\{0\}/.test(literal)));
       }
     }
-    assert(texts.length > 300, `only ${texts.length} texts were found`);
+    assert(texts.length > 150 && shared.length > 150, `only ${texts.length} and ${shared.length} texts were found`);
     texts.push(...await page.evaluate(async () => (await import("/assets/strategy-list.js")).STRATEGIES.map(({ label }) => label)));
     const { components } = await shop.get("/openapi.json");
     for (const name of ["Role", "Verdict"]) texts.push(...components.schemas[name].enum);
     texts.push(...components.schemas.RoundStatus.enum.filter((status) => status !== "done"));
-    assert.deepEqual(await untranslated(texts), []);
+    assert.deepEqual(await untranslated(page, texts), []);
+    const phone = await visit("/buy?lang=es");
+    assert.deepEqual(await untranslated(phone, [...shared, "Run the audit"]), ["Run the audit"]);
+    await phone.close();
   });
 
   await t.test("a new strategy of the server is in the right menus, in English until it has a translation", async () => {
@@ -58,9 +60,7 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
       menus.map((menu) => [...menu.options].filter(({ hidden }) => !hidden).map(({ text }) => text))), expected));
     const [none, raft, risky, sound] = ["none: sin protección", "raft: el clúster de bloqueo", ...added.map(({ label }) => label)];
     await visitor.goto("/explore");
-    await offers([[none, risky], [raft, sound]]);
-    await visitor.goto("/workbench");
-    await offers([[none, raft, risky, sound]]);
+    await offers([[none, risky], [raft, sound], [none, raft, risky, sound]]);
     await visitor.close();
   });
 
@@ -84,22 +84,22 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
 
   await t.test("refused fields, refused purchases and the audit", async () => {
     await shop.createEvent("gala", 1);
-    await page.goto("/workbench?event=gala");
-    await shows(page, "#stock-free", 1);
-    await page.getByLabel("Boletos").fill("11");
+    await page.goto("/explore?event=gala#sale");
+    await shows(page, "#stock-available", 1);
+    await page.locator("#buy").getByLabel("Boletos").fill("11");
     await press(page, "Comprar");
-    assert.match(await page.getByLabel("Boletos").evaluate((field) => field.validationMessage), /número entero de 1 a 10/);
-    await page.getByLabel("Boletos").fill("1");
+    assert.match(await page.locator("#buy").getByLabel("Boletos").evaluate((field) => field.validationMessage), /número entero de 1 a 10/);
+    await page.locator("#buy").getByLabel("Boletos").fill("1");
     for (const [name, words] of [["Comprar", /^201/], ["Enviar otra vez con la misma clave de compra", /^[^|]*repetida/], ["Comprar", /^409.*No quedan/]]) {
       await press(page, name);
       await shows(page, "#answers li", words);
     }
     await shop.audit("gala");
-    await press(page, "Auditar");
+    await openTab(page, "Auditoría");
     await shows(page, "#audit-verdict", "correcto");
     await checkSpanish(page);
-    await page.locator("#audit-table summary").first().click();
-    await shows(page, "#audit-table [lang=en]", /\w/);
+    await page.locator("#promises summary").first().click();
+    await shows(page, "#promises [lang=en]", /\w/);
   });
 
   await t.test("the question for the token, and a round that fails", async () => {

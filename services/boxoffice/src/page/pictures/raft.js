@@ -1,7 +1,7 @@
 // The lock cluster: its members, their connections, and the last entries of each member's log.
 //
 // Three members stand in a triangle. Other clusters, and narrow screens, get a list. Raft's messages are not recorded, so an
-// envelope stands for a copy that a follower has reported. `log-watch.js` makes the view.
+// envelope stands for a copy that a follower has reported. `log/watch.js` makes the view.
 
 import { t } from "../words.js";
 import { arrow, box, disc, group, icon, line, moved, picture, shape, text, widthOf } from "./draw.js";

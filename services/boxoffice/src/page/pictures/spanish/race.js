@@ -1,4 +1,4 @@
-// The Spanish words of the race: its picture, the view "Step by step", and a projected lab.
+// The Spanish words of the race: its picture, and the sentences of `scene.js`.
 
 /** @type {Record<string, string>} */
 export default {
@@ -62,22 +62,8 @@ export default {
   "even in a transaction": "aun con transacción",
   "the retry finds no seat": "al reintentar, está agotado",
   "even with the lock": "incluso con el bloqueo",
-  // step by step
-  "Challenge": "Reto",
-  "Sell the seat twice": "Vende el asiento dos veces",
-  "Make Ana pay twice": "Haz que Ana pague doble",
-  "Protection": "Protección",
-  "raft: a lock and fencing": "raft: bloqueo y fencing",
-  "database: a conditional write": "database: con condición",
-  "Payment key": "Clave de pago",
-  "stable payment key": "clave de pago estable",
-  "fresh payment keys": "claves de pago nuevas",
-  "Reset": "Reiniciar",
-  "Step {0}": "Avanza {0}",
+  // the sentences
   "click {0}": "clic {0}",
-  "Let the lock expire": "Dejar caducar el bloqueo",
-  "No more keep-alives…": "Sin keep-alives…",
-  "Lose the reply": "Perder la respuesta",
   "no lock": "sin bloqueo",
   "free": "libre",
   "lock": "bloquear",
@@ -107,9 +93,7 @@ export default {
   "Not finished yet": "Aún sin terminar",
   "Will the seat be sold twice?": "¿Se venderá el asiento dos veces?",
   "Will Ana pay twice?": "¿Pagará Ana dos veces?",
-  "Vote at {0}": "Vota en {0}",
   "The vote is closed.": "La votación está cerrada.",
-  "No scene is running. Reset starts one.": "No hay escena en curso. Reiniciar empieza una.",
   "Yes: the seat was sold twice.": "Sí: el asiento se vendió dos veces.",
   "No: the seat was sold once.": "No: el asiento se vendió una vez.",
   "Yes: Ana paid twice.": "Sí: Ana pagó dos veces.",
@@ -121,13 +105,5 @@ export default {
   "the purchase key is unused": "la clave de compra está sin usar",
   "reply lost; retried with a new payment key": "sin respuesta; repitió con otra clave de pago",
   "reply lost; retried with the same payment key": "sin respuesta; repitió la clave de pago",
-  "{0}’s card:": "Tarjeta de {0}:",
   "no charge": "sin cobro",
-  "Lock: {0}": "Bloqueo: {0}",
-  "Votes: {0} yes, {1} no": "Votos: {0} sí, {1} no",
-  "Answers: {0}": "Respuestas: {0}",
-  // a lab
-  "The result": "El resultado",
-  "Votes: {0}": "Votos: {0}",
-  "the right answer": "la respuesta correcta",
 };

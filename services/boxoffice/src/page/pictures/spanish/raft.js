@@ -1,4 +1,4 @@
-// The Spanish words of the lock cluster's picture, and of the view "Log".
+// The Spanish words of the lock cluster's picture.
 
 /** @type {Record<string, string>} */
 export default {
@@ -44,15 +44,4 @@ export default {
   "it never counted": "nunca contó",
   "not committed": "sin confirmar",
   "replaced": "sustituida",
-  // the view
-  "One buyer": "Un comprador",
-  "Isolate the leader during the sale": "Aislar al líder durante la venta",
-  "An entry counts when a majority of the nodes has it.": "Una entrada cuenta cuando la tiene la mayoría de los nodos.",
-  "Node {0} cannot commit its entry without a majority.": "El nodo {0} no puede confirmar su entrada sin mayoría.",
-  "Node {0} has replaced its entry with that of the new leader.": "El nodo {0} sustituyó su entrada por la del nuevo líder.",
-  "There is no leader to isolate.": "No hay líder que aislar.",
-  "Then node {0} was isolated.": "Luego se aisló el nodo {0}.",
-  "{0} got a ticket after {1}.": "{0} compró en {1}.",
-  "{0} had no ticket after {1}.": "{0} no tenía boleto tras {1}.",
-  "Audit: {0}.": "Auditoría: {0}.",
 };

@@ -1,6 +1,6 @@
 // The beat in which the leader of the lock cluster is cut off during a sale.
 
-import { LogWatch } from "../../log-watch.js";
+import { LogWatch } from "../../log/watch.js";
 import { drawRaft } from "../../pictures/raft.js";
 import { INTERRUPTED, expect } from "../shop.js";
 

@@ -1,9 +1,19 @@
-// Says in the language of the page why a field is refused. The browser would say it in its own language.
+// Reads forms, and says in the language of the page why a field is refused. The browser would say it in its own language.
 
-import { t } from "./words.js";
+import { find } from "../view.js";
+import { t } from "../words.js";
 
 /** @type {Set<HTMLInputElement>} */
 const refused = new Set();
+
+/** @type {(selector: string, action: (fields: Record<string, string>) => void) => void} The pressed button counts as a field. */
+export function onSubmit(selector, action) {
+  const form = /** @type {HTMLFormElement} */ (find(selector));
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    action(/** @type {Record<string, string>} */ (Object.fromEntries(new FormData(form, event.submitter))));
+  });
+}
 
 export function explainRefusals() {
   addEventListener("invalid", ({ target: field }) => {

@@ -1,8 +1,8 @@
 // Shows the hall or the card statements in an element of "Explore". Unlike a slide, this element changes its shape: with the
 // window, and when a panel opens. The picture is drawn again in the new shape, so that its words stay large.
 
-import { picture } from "./pictures/draw.js";
-import { HALF, describeHalf } from "./pictures/half.js";
+import { picture } from "../pictures/draw.js";
+import { HALF, describeHalf } from "../pictures/half.js";
 
 /** Room for the line of the frame. */
 const EDGE = 2;
@@ -11,7 +11,7 @@ const EDGE = 2;
  * Returns the function that draws the picture again. While its view is hidden, nothing is drawn.
  * @param {HTMLElement} element
  * @param {number} heightMin in a lower element, the whole picture becomes smaller
- * @param {(size: import("./pictures/half.js").Size) => SVGElement} draw
+ * @param {(size: import("../pictures/half.js").Size) => SVGElement} draw
  * @returns {() => void}
  */
 export function easel(element, heightMin, draw) {

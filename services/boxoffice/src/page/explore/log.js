@@ -2,18 +2,18 @@
 //
 // Only the logs are polled. The topology and the faults are those of the whole page, so the picture and the footer always agree.
 
-import * as cluster from "./cluster.js";
-import { make, say } from "./dom.js";
-import * as faults from "./faults.js";
-import { on } from "./live.js";
+import * as cluster from "../cluster.js";
+import { make, say } from "../dom.js";
+import * as faults from "../faults.js";
+import { on } from "../live.js";
 import { isolateLeader, oneBuyer } from "./log-sale.js";
-import { LogWatch } from "./log-watch.js";
-import { drawRaft } from "./pictures/raft.js";
-import { buyersOf } from "./scene.js";
-import { enable, fill, find, onPress, sleep, whileShown } from "./view.js";
-import { t } from "./words.js";
+import { LogWatch } from "../log/watch.js";
+import { drawRaft } from "../pictures/raft.js";
+import { buyersOf } from "../scene.js";
+import { enable, fill, find, onPress, sleep, whileShown } from "../view.js";
+import { t } from "../words.js";
 
-/** @typedef {import("./pictures/raft.js").View} View */
+/** @typedef {import("../pictures/raft.js").View} View */
 
 const REFRESH_MS = 300;
 /** During a large sale, entries pass too fast to be read. Then the view waits longer, and leaves the processor to the sale. */
@@ -106,7 +106,7 @@ export function start() {
   on("sales", (/** @type {{ buyer: string, locks: string[] }[]} */ sold) => {
     for (const { buyer, locks } of sold) for (const lock of locks) watch.askers.remember(lock, buyer);
   });
-  on("scene", (/** @type {{ scene: import("./scene.js").Scene | null }} */ { scene }) => {
+  on("scene", (/** @type {{ scene: import("../scene.js").Scene | null }} */ { scene }) => {
     scene?.columns.forEach(({ steps: [locked] }, at) => locked?.token && watch.askers.remember(locked.token, buyersOf(scene.setup)[at]));
   });
   NARROW.addEventListener("change", draw);

@@ -3,10 +3,10 @@
 // The log has neither. Each service has its own names for locks. The locks of a purchase key and of a payment come with each
 // sale. An event's lock is shared by all buyers, so it has a buyer only in a scene, or in a purchase that this page has sent.
 
-import { tabStorage } from "./storage.js";
+import { tabStorage } from "../storage.js";
 
 /**
- * @typedef {import("./log-window.js").Entry} Entry
+ * @typedef {import("./window.js").Entry} Entry
  * @typedef {{ lock: string, buyer: string, after: number, until?: number }} Turn the indexes of the log during one purchase
  */
 

@@ -1,19 +1,19 @@
 // Ana and Ben, step by step. The buttons release real requests, which wait inside the services; the view shows what they report.
 
-import { ask } from "./api.js";
-import { make, say } from "./dom.js";
-import { PAGE, on } from "./live.js";
+import { ask } from "../api.js";
+import { make, say } from "../dom.js";
+import { PAGE, on } from "../live.js";
 import { dismiss, succeeded } from "./notice.js";
-import { drawRace } from "./pictures/race.js";
-import { money } from "./price.js";
-import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, levelOf, namesOf, questionOf, resultOf } from "./scene.js";
-import { enable, fill, find, onPress } from "./view.js";
-import { t } from "./words.js";
+import { drawRace } from "../pictures/race.js";
+import { money } from "../price.js";
+import { STEPS, buyersOf, describeAnswer, describeStep, emptyScene, hasLock, isAboutSeats, levelOf, namesOf, questionOf, resultOf } from "../scene.js";
+import { enable, fill, find, onPress } from "../view.js";
+import { t } from "../words.js";
 
 /**
- * @typedef {import("./scene.js").Scene} Scene
- * @typedef {import("./scene.js").Setup} Setup
- * @typedef {import("./scene.js").Column} Column
+ * @typedef {import("../scene.js").Scene} Scene
+ * @typedef {import("../scene.js").Setup} Setup
+ * @typedef {import("../scene.js").Column} Column
  */
 
 const view = find("#steps");

@@ -1,9 +1,9 @@
 // The notice: why the last request of the user has failed. It ends with its cause, and after ten seconds at the latest.
 
-import { slug } from "./api.js";
-import { say } from "./dom.js";
-import { find } from "./view.js";
-import { t } from "./words.js";
+import { slug } from "../api.js";
+import { say } from "../dom.js";
+import { find } from "../view.js";
+import { t } from "../words.js";
 
 /** @typedef {"connection" | "outage" | "round" | "scene" | "other"} Cause */
 

@@ -1,18 +1,18 @@
 // Runs a round, and puts its state into words. Whether all went well is the server's verdict: the page does not decide it.
 
-import { ask } from "./api.js";
-import { lookOf } from "./verdicts.js";
-import { sleep } from "./view.js";
-import { ifEnglish, t } from "./words.js";
+import { ask } from "../api.js";
+import { lookOf } from "../verdicts.js";
+import { sleep } from "../view.js";
+import { ifEnglish, t } from "../words.js";
 
 /**
  * @typedef {object} Round
  * @property {string} id
  * @property {string} event_id
  * @property {string} status
- * @property {import("./verdicts.js").Request} request
+ * @property {import("../verdicts.js").Request} request
  * @property {{ phase: string, answered: number, expected: number, outcomes: Record<string, number> }} progress
- * @property {import("./verdicts.js").Result} [result]
+ * @property {import("../verdicts.js").Result} [result]
  * @property {string} [detail]
  * @property {string} [next] the second round that `request.then` has started
  */

@@ -1,13 +1,13 @@
 // The purchases behind the two buttons of the log view.
 
-import { ask, freshKey } from "./api.js";
-import { ms } from "./dom.js";
-import * as faults from "./faults.js";
+import { ask, freshKey } from "../api.js";
+import { ms } from "../dom.js";
+import * as faults from "../faults.js";
 import { succeeded } from "./notice.js";
-import { t } from "./words.js";
+import { t } from "../words.js";
 
 /** @typedef {(sentence: string) => void} Tell */
-/** @typedef {import("./log-watch.js").LogWatch} LogWatch */
+/** @typedef {import("../log/watch.js").LogWatch} LogWatch */
 
 /**
  * One purchase, which takes a lock in checkout, in inventory and in billing.

@@ -9,7 +9,7 @@ import { eventually } from "./shop.mjs";
 
 const isLive = (page) => page.locator("#chips:has(#chip-stream.good) #chip-leader.good").waitFor({ state: "attached" });
 
-test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
+test("Explore", (t) => withShop(async ({ shop, visit, present }) => {
   const page = await present();
   const isArmed = (points) => eventually(async () => assert.deepEqual(await shop.armed(), points));
 
@@ -77,7 +77,7 @@ test("the stage", (t) => withShop(async ({ shop, visit, present }) => {
 
   await t.test("buttons work with seven tabs", async () => {
     const tabs = [];
-    for (const path of ["/explore", "/explore", "/explore#money", "/explore#log", "/explore#steps", "/workbench"]) {
+    for (const path of ["/explore", "/explore", "/explore#money", "/explore#log", "/explore#steps", "/explore#sale"]) {
       tabs.push(await page.context().newPage());
       await tabs.at(-1).goto(path);
       await isLive(tabs.at(-1));

@@ -3,11 +3,11 @@
 // The nodes list routine entries and old entries only on request. So one reading finds the place where a leader's commits have
 // stopped, and the next readings ask all nodes what they have there.
 
-import { copiesOf, isSame } from "./log-window.js";
+import { copiesOf, isSame } from "./window.js";
 
 /**
- * @typedef {import("./log-window.js").Entry} Entry
- * @typedef {import("./log-window.js").Log} Log
+ * @typedef {import("./window.js").Entry} Entry
+ * @typedef {import("./window.js").Log} Log
  */
 
 export class Stuck {

@@ -1,15 +1,15 @@
 // The money: buyers click twice, without and with a lock on their purchase key.
 
-import { ask } from "./api.js";
-import { say } from "./dom.js";
+import { ask } from "../api.js";
+import { say } from "../dom.js";
 import { easel } from "./easel.js";
 import { succeeded } from "./notice.js";
-import { drawCards } from "./pictures/cards.js";
-import { HALF } from "./pictures/half.js";
+import { drawCards } from "../pictures/cards.js";
+import { HALF } from "../pictures/half.js";
 import { describe, lookOfRound, play } from "./rounds.js";
-import { sideBySide } from "./verdicts.js";
-import { enable, find, onPress, whileShown } from "./view.js";
-import { t } from "./words.js";
+import { sideBySide } from "../verdicts.js";
+import { enable, find, onPress, whileShown } from "../view.js";
+import { t } from "../words.js";
 
 /** @typedef {import("./rounds.js").Round} Round */
 
@@ -22,7 +22,7 @@ class Side {
   round;
   /** Whether the statements on the screen are final. */
   isRead = false;
-  /** @type {import("./pictures/cards.js").Statement[] | undefined} */
+  /** @type {import("../pictures/cards.js").Statement[] | undefined} */
   statements;
 
   /**

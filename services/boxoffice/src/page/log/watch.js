@@ -3,19 +3,19 @@
 // It remembers what one reading cannot say: which buyer an entry belongs to, and which entry was stuck before it was replaced.
 // It needs no element of a page, and no stream.
 
-import { ask } from "./api.js";
-import { Askers } from "./log-askers.js";
-import { Stuck } from "./log-stuck.js";
-import { choose, copiesOf, hasEnd, isSame, kindOf, unclearTokens } from "./log-window.js";
-import { judgeCluster } from "./verdicts.js";
+import { ask } from "../api.js";
+import { Askers } from "./askers.js";
+import { Stuck } from "./stuck.js";
+import { choose, copiesOf, hasEnd, isSame, kindOf, unclearTokens } from "./window.js";
+import { judgeCluster } from "../verdicts.js";
 
 /**
- * @typedef {import("./log-window.js").Entry} Entry
- * @typedef {import("./log-window.js").Log} Log
- * @typedef {import("./pictures/raft.js").View} View
- * @typedef {import("./pictures/raft-log.js").Row} Row
- * @typedef {import("./verdicts.js").Status & { snapshot_index?: number | null }} Status
- * @typedef {Omit<import("./verdicts.js").Cluster, "nodes"> & { nodes: { status?: Status }[] }} Cluster
+ * @typedef {import("./window.js").Entry} Entry
+ * @typedef {import("./window.js").Log} Log
+ * @typedef {import("../pictures/raft.js").View} View
+ * @typedef {import("../pictures/raft-log.js").Row} Row
+ * @typedef {import("../verdicts.js").Status & { snapshot_index?: number | null }} Status
+ * @typedef {Omit<import("../verdicts.js").Cluster, "nodes"> & { nodes: { status?: Status }[] }} Cluster
  * @typedef {{ point: string, armed: number, instances: number, rule?: { effect: string, percent: number, scope?: string } }} Point
  */
 
@@ -55,7 +55,7 @@ export class LogWatch {
     const before = await fetchLogs();
     if (!before.length) return work();
     const committed = before.flatMap(({ entries }) => entries).filter((entry) => entry.committed && entry.action);
-    /** @type {import("./log-askers.js").Turn} */
+    /** @type {import("./askers.js").Turn} */
     const turn = { lock: `event/${eventId}`, buyer, after: Math.max(0, ...committed.map(({ index }) => index)) };
     this.askers.save(turn);
     try {

@@ -1,0 +1,51 @@
+// "Explore": the page behind the talk. Starts the views, and shows the one that the address names.
+
+// First, because the views translate some of their words while they load.
+import "./spanish.js";
+
+import { refuseSeparators, switchTheme } from "../dom.js";
+import * as faults from "../faults.js";
+import * as seats from "../stage.js";
+import { find, whileShown } from "../view.js";
+import { translate } from "../words.js";
+import * as audit from "./audit.js";
+import * as buy from "./buy.js";
+import * as events from "./events.js";
+import { explainRefusals } from "./forms.js";
+import * as log from "./log.js";
+import * as money from "./money.js";
+import * as steps from "./steps.js";
+
+const FAULTS_REFRESH_MS = 2000;
+const showsFaults = () => ["#cluster", "#faults", "#log", "#lock"].includes(location.hash);
+
+async function showView() {
+  const { hash } = location;
+  for (const menu of ["#views", "#tabs"]) {
+    const links = [...find(menu).querySelectorAll("a")];
+    const chosen = links.find((link) => link.hash === hash) ?? (menu === "#views" && links[0]);
+    for (const link of links) {
+      find(link.hash).hidden = link !== chosen;
+      link.ariaCurrent = String(link === chosen);
+    }
+  }
+  // The view "Locks" is the panel "Lock cluster" in full size.
+  find(hash === "#lock" ? "#lock .halves" : "#cluster").append(find("#members"), find("#queues"));
+  if (showsFaults()) faults.refresh();
+  seats.showPanel();
+  audit.clear();
+  if (hash === "#sale" || hash === "#audit") await events.refresh();
+  if (hash === "#audit") audit.run(events.wanted());
+}
+
+if (location.pathname === "/workbench") history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
+translate();
+switchTheme();
+refuseSeparators();
+explainRefusals();
+for (const part of [faults, money, log, steps, events, buy, audit, seats]) part.start();
+// The line of states counts isolated nodes in every view, so it must learn when they are back.
+whileShown(document.body, FAULTS_REFRESH_MS, async () => (faults.isolated().length || showsFaults()) && faults.refresh());
+find(".skip").addEventListener("click", () => find("main").focus());
+addEventListener("hashchange", showView);
+showView();
