@@ -29,7 +29,7 @@ export function showLab(lab) {
   if (!isSame) byId("lab").replaceChildren(...(lab ? [make("h2", {}, lab.title), ...(lab.why ? resultOf(lab) : questionOf(lab))] : []));
   drawPoll();
   if (lab) {
-    if (!stays) location.hash = lab.shows_log ? "#log" : "#lab";
+    if (!stays && !["#sale", "#lock", "#audit"].includes(location.hash)) location.hash = lab.shows_log ? "#log" : "#lab";
   } else if (location.hash === "#lab") location.hash = "#scores";
 }
 

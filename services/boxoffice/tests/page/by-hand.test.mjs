@@ -174,6 +174,39 @@ test("buying by hand, the locks and the audit", (t) => withShop(async ({ shop, v
     await shows(page, "#stock-available, #older-events", 7);
   });
 
+  await t.test("neither the Back button nor a lab changes the event, its key or the list", async () => {
+    await openTab(page, "Locks");
+    await openTab(page, "Buy");
+    await page.selectOption("#events", "newer-1");
+    const before = await key();
+    for (const view of ["Locks", "Buy"]) {
+      await page.goBack();
+      await shows(page, "#views [aria-current=true]", view);
+    }
+    await shop.call("PUT", "/v1/lab", { title: "Lab", question: "Who pays?", guesses: ["1. Ana", "2. Ben"] });
+    await shows(page, "#views [href='#lab'], #stock-available, #older-events", ["Lab", 1]);
+    assert.deepEqual([page.url(), await key()], [`${shop.url}/explore?event=newer-1#sale`, before]);
+    await shop.call("DELETE", "/v1/stage");
+  });
+
+  await t.test("the audit keeps a typed id when the list comes late, and after a visit to another view", async () => {
+    let release;
+    const released = new Promise((resolve) => { release = resolve; });
+    await page.route("**/v1/events", (route) => released.then(() => route.continue()), { times: 1 });
+    await page.goto("/workbench#audit");
+    await shows(page, "#audit-state", "Enter the id of an event.");
+    await page.fill("#audit-form input", "mine");
+    await press(page, "Run the audit");
+    release();
+    await page.waitForURL(/event=newer/);
+    await shows(page, "#audit-age", /^mine,/);
+    await openTab(page, "Locks");
+    await openTab(page, "Audit");
+    await shows(page, "#audit-age", /^mine,/);
+    await page.goto("/workbench#audit");
+    await shows(page, "#audit-age", /^newer/);
+  });
+
   await t.test("every currency is shown and read with the decimal places of ISO 4217", async () => {
     for (const [currency, shown] of [["COP", /COP\s12,345\.67$/], ["IQD", /1,234\.567$/], ["CLF", /123\.4567$/], ["XAU", /1,234,567$/]]) {
       await shop.createEvent(currency.toLowerCase(), 1, { amount_minor: 1234567, currency });

@@ -5,6 +5,7 @@ import { figure, look, make, say } from "../dom.js";
 import { icon, picture, text } from "../pictures/draw.js";
 import { find, whileShown } from "../view.js";
 import { LANGUAGE, ifEnglish, t } from "../words.js";
+import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
 import { sayWhy } from "./notice.js";
 
@@ -34,23 +35,27 @@ const field = /** @type {HTMLInputElement} */ (find("#audit-form input"));
 let newest = {};
 
 export function start() {
-  onSubmit("#audit-form", ({ event }) => run(event));
+  field.value = chosen;
+  onSubmit("#audit-form", run);
+  menu.addEventListener("change", followMenu);
   whileShown(find("#report"), REFRESH_MS, checkAge);
 }
 
-/** Removes the last report, which may be about another event. */
-export function clear() {
-  newest = {};
-  find("#report").hidden = true;
-  for (const line of ["#audit-state", "#audit-age"]) say(find(line), "");
+/** While this view is shown, the menu changes only because its list has arrived. That must not replace a typed id. */
+function followMenu() {
+  const isShown = !find("#audit").hidden;
+  if (isShown && field.value) return;
+  field.value = chosen;
+  if (isShown) run();
 }
 
-/** @param {string} eventId */
-export async function run(eventId) {
-  clear();
-  if (!eventId) return say(find("#audit-state"), t("Choose or create an event first."));
-  const request = newest;
-  if (document.activeElement !== field) field.value = eventId;
+/** Audits the event in the field. First removes the last report, which may be about another event. */
+export async function run() {
+  newest = {};
+  const [request, eventId] = [newest, field.value.trim()];
+  find("#report").hidden = true;
+  say(find("#audit-age"), "");
+  if (!eventId) return say(find("#audit-state"), t("Enter the id of an event."));
   say(find("#audit-state"), t("Reading the databases…"));
   const { ok, status, words, body: report } = await ask("GET", `/v1/audit/${encodeURIComponent(eventId)}`);
   if (request !== newest) return;

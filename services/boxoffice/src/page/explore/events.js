@@ -1,5 +1,5 @@
 // The events of the views "Buy" and "Audit": their menu, which grows page by page, and the form for a new one.
-// The address names the chosen event. It is read by its id, however old it is.
+// A link can name the first choice. That event is read by its id, however old it is.
 
 import { ask, freshKey } from "../api.js";
 import { DIGITS } from "../currencies.js";
@@ -19,20 +19,28 @@ const priceField = /** @type {HTMLInputElement} */ (find("[name=price]"));
 const events = new Map();
 /** @type {string | undefined} Where the next page begins. */
 let next;
+/** @type {Set<string>} The ids of all pages so far. */
+const listed = new Set();
 let mustRetry = false;
 let newId = freshKey();
 
-/** Returns the id in the address. The shop may have no such event. */
-export const wanted = () => new URLSearchParams(location.search).get("event") ?? "";
+const inAddress = () => new URLSearchParams(location.search).get("event") ?? "";
+/** The id of the chosen event. The shop may have no such event. */
+export let chosen = inAddress();
 
 export function start() {
   menu.addEventListener("change", () => {
-    const address = new URL(location.href);
-    address.searchParams.set("event", menu.value);
-    history.replaceState(null, "", address);
+    chosen = menu.value;
+    writeAddress();
     say(find("#event-notice"), "");
     find("#create-box").removeAttribute("open");
     draw();
+  });
+  addEventListener("popstate", () => {
+    if (inAddress() === chosen) return;
+    writeAddress();
+    // Chromium sends no such event if the query has changed, too.
+    dispatchEvent(new HashChangeEvent("hashchange"));
   });
   find("#older-events").addEventListener("click", () => readPage(next));
   find("[name=currency]").append(...Object.keys(DIGITS).map((code) => make("option", { selected: code === "EUR" }, code)));
@@ -41,11 +49,18 @@ export function start() {
   whileShown(document.body, RETRY_MS, async () => mustRetry && refresh());
 }
 
+/** Keeps the choice for a reload. The Back button changes only the view, because the purchase key belongs to this event. */
+function writeAddress() {
+  const address = new URL(location.href);
+  address.searchParams.set("event", chosen);
+  history.replaceState(null, "", address);
+}
+
 /** Reads the newest events. Chooses the event of the address, or else the newest one. */
 export async function refresh() {
   mustRetry = !(await readPage());
   if (mustRetry || menu.value) return;
-  const id = wanted() || [...events.keys()][0];
+  const id = chosen || [...events.keys()][0];
   if (!id) return find("#create-box").setAttribute("open", "");
   const { ok, status, body, words } = await ask("GET", `/v1/events/${encodeURIComponent(id)}`);
   if (menu.value) return;
@@ -61,7 +76,9 @@ async function readPage(after) {
   if (!ok) return false;
   // Rounds create more events for repeated requests. Hide them.
   for (const event of body.events) if (!/^(storm|probe)-/.test(event.id)) events.set(event.id, event);
-  next = body.next;
+  // If the newest page joins the earlier ones, "Older events" continues behind those.
+  if (after || !listed.has(body.events.at(-1)?.id)) next = body.next;
+  for (const { id } of body.events) listed.add(id);
   draw();
   return true;
 }
@@ -86,7 +103,7 @@ function choose(event) {
   menu.dispatchEvent(new CustomEvent("change"));
 }
 
-function draw(id = wanted()) {
+function draw(id = chosen) {
   const all = [...events.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
   const none = events.has(id) ? [] : [make("option", { value: "" }, t(all.length || next ? "Choose an event" : "No events yet. Create one."))];
   const options = () => all.map((event) => make("option", { value: event.id }, `${titleOf(event)} · ${event.capacity} ${t("seats")}`));

@@ -19,7 +19,7 @@ import * as steps from "./steps.js";
 const FAULTS_REFRESH_MS = 2000;
 const showsFaults = () => ["#cluster", "#faults", "#log", "#lock"].includes(location.hash);
 
-async function showView() {
+function showView() {
   const { hash } = location;
   for (const menu of ["#views", "#tabs"]) {
     const links = [...find(menu).querySelectorAll("a")];
@@ -33,9 +33,8 @@ async function showView() {
   find(hash === "#lock" ? "#lock .halves" : "#cluster").append(find("#members"), find("#queues"));
   if (showsFaults()) faults.refresh();
   seats.showPanel();
-  audit.clear();
-  if (hash === "#sale" || hash === "#audit") await events.refresh();
-  if (hash === "#audit") audit.run(events.wanted());
+  if (hash === "#sale" || hash === "#audit") events.refresh();
+  if (hash === "#audit") audit.run();
 }
 
 if (location.pathname === "/workbench") history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);

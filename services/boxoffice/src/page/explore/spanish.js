@@ -121,7 +121,8 @@ Object.assign(SPANISH, {
   // the views "Buy", "Locks" and "Audit"
   "Skip the menu": "Saltar el menú",
   "What does the shop answer to a purchase?": "¿Qué responde la tienda a una compra?",
-  "A retry has the same purchase key, so the buyer pays only once.": "Un reintento lleva la misma clave de compra, así que se paga una sola vez.",
+  "A retry has the same purchase key, so the shop can recognize it.": "Un reintento lleva la misma clave de compra, para que la tienda lo reconozca.",
+  "Enter the id of an event.": "Escribe el id de un evento.",
   "Who holds a lock, and who waits?": "¿Quién tiene un bloqueo y quién espera?",
   "A lock has one holder at a time. Each new holder gets a higher token.": "Un bloqueo tiene un solo dueño a la vez. Cada nuevo dueño recibe un token mayor.",
   "Has the shop kept its promises?": "¿Cumplió la tienda sus promesas?",
@@ -195,7 +196,7 @@ Object.assign(SPANISH, {
   "No free seat is refused": "No se niega ningún asiento libre",
   "The records of all services agree about each purchase": "Los registros de todos los servicios coinciden en cada compra",
   "sold, of seats": "vendidos, de asientos",
-  "undersold": "sin vender",
+  "undersold": "vendidos de menos",
   "completed": "completadas",
   "declined": "rechazadas",
   "sold out": "agotado",
