@@ -170,7 +170,7 @@ pub struct ShopConfig {
     #[arg(long, env = "PHONES", value_parser = FalseyValueParser::new())]
     pub phones: bool,
 
-    /// Address of a tunnel or proxy through which phones reach the shop, such as https://talk.example. The shop allows that
+    /// Address of a tunnel or proxy through which phones reach the shop, such as `https://talk.example`. The shop allows that
     /// host, puts it into the QR code, and requires the presenter's token [default: none]
     #[arg(
         long,

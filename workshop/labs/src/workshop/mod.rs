@@ -1,6 +1,6 @@
 //! `last-ticket workshop`: leads a learner through the labs and the exercises, and remembers the place.
 //!
-//! The workshop shows one screen at a time. Each screen ends with the learner's [`Move`], which chooses the next one.
+//! The workshop shows one screen at a time. Each screen ends with the learner's `Move`, which chooses the next one.
 //!
 //! | module | what it has |
 //! |---|---|
