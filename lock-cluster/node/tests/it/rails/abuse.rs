@@ -119,7 +119,13 @@ async fn a_crowd_of_idle_connections_makes_room_for_requests() {
     for _ in 0..3 {
         fleet.grants().await;
     }
-    assert!(fleet.open_files(leader) < 256 + 200, "{}", fleet.open_files(leader));
+    // A replaced connection closes a moment after it has lost its slot. This wait is far shorter than the idle timeout.
+    let closed = timeout(Duration::from_secs(20), async {
+        while fleet.open_files(leader) >= 256 + 200 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+    assert!(closed.await.is_ok(), "{}", fleet.open_files(leader));
     drop(crowd);
 }
 
