@@ -8,7 +8,6 @@ mod interrupted;
 mod line_ends;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use tempfile::TempDir;
 
@@ -24,7 +23,8 @@ impl Release {
     /// Unpacks an archive into a new folder.
     fn unpack(self, name: &str) -> TempDir {
         let (archive, dir) = (self.file(&format!("{name}.tar.gz")), tempfile::tempdir().unwrap());
-        let tar = Command::new("tar").arg("-xzf").arg(&archive).current_dir(&dir).status().unwrap();
+        let tar =
+            testkit::blocking_command("tar").arg("-xzf").arg(&archive).current_dir(&dir).status().unwrap();
         assert!(tar.success(), "cannot unpack {}", archive.display());
         dir
     }
@@ -65,3 +65,4 @@ release!(of_77b3d8f, "77b3d8f");
 release!(of_70437ec, "70437ec");
 release!(of_138fb7f, "138fb7f");
 release!(of_f5e0f62, "f5e0f62");
+release!(of_66f674d, "66f674d");
