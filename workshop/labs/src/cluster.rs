@@ -1,6 +1,6 @@
 //! Labs 4 and 7: what happens to a purchase if the lock cluster loses its leader or its majority.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use buyers::Order;
@@ -27,9 +27,11 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
             let isolated = format!("{} {old} {}", bench.say(NODE), bench.say(ISOLATED));
             rows.push(vec![String::new(), isolated, String::new()]);
         }
-        let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;
+        // If the election takes longer than the shop waits for a lock, the buyer must retry. The time includes that.
+        let sent = Instant::now();
+        let answer = bench.buy_to_the_end(&plan.burst_order(buyer)).await;
         all_served &= answer.is_completed();
-        rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(took)]);
+        rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(sent.elapsed())]);
     }
     bench.table(&rows).await?;
     // The front door looks at the lock nodes twice a second.
