@@ -1,13 +1,28 @@
 //! The HTTP client with which the parts of this project call each other.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+
+use rustls_platform_verifier::BuilderVerifierExt as _;
 
 use crate::lookups::SharedLookups;
 
+/// The TLS settings of all clients, because reading the system's CA certificates is slow. `None` on a machine without any:
+/// reqwest would build no client there, although plain HTTP needs none.
+static TLS: LazyLock<Option<rustls::ClientConfig>> = LazyLock::new(|| {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    Some(builder.ok()?.with_platform_verifier().ok()?.with_no_client_auth())
+});
+
 /// Creates the HTTP client of a process. Share it: each client has its own pool of connections.
 pub fn http_client() -> reqwest::Client {
-    http_client_builder()
+    let builder = reqwest::Client::builder().no_proxy();
+    let builder = match TLS.clone() {
+        Some(tls) => builder.tls_backend_preconfigured(tls),
+        None => builder.tls_certs_only([]),
+    };
+    builder
         .redirect(reqwest::redirect::Policy::none())
         .tcp_nodelay(true)
         .dns_resolver(SharedLookups::default())
@@ -16,15 +31,13 @@ pub fn http_client() -> reqwest::Client {
         // Shorter than the server's: a call on a connection that the server just closed has an unknown outcome.
         .pool_idle_timeout(Duration::from_secs(20))
         .build()
-        .expect("the builder has checked the certificates")
+        .expect("the TLS settings were checked before")
 }
 
 /// Begins a client that ignores the proxy variables of the environment, and works without CA certificates.
 pub fn http_client_builder() -> reqwest::ClientBuilder {
-    // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
-    static HAS_CERTIFICATES: LazyLock<bool> = LazyLock::new(|| reqwest::Client::builder().build().is_ok());
     let builder = reqwest::Client::builder().no_proxy();
-    if *HAS_CERTIFICATES { builder } else { builder.tls_certs_only([]) }
+    if TLS.is_some() { builder } else { builder.tls_certs_only([]) }
 }
 
 /// Returns the text of an error with its causes. The text of reqwest's errors ends before the interesting part.
