@@ -1,16 +1,18 @@
 //! Finds the name of the cargo profile, for `src/profile.rs`.
 //!
-//! Cargo's variable `PROFILE` is `release` for each profile that inherits from that one. Only the folder of the build has
-//! the real name: `target/[TRIPLE/]NAME/build/…/out`.
+//! Cargo does not tell a build script that name: its variable `PROFILE` is `debug` or `release`, also for a profile that inherits
+//! from one of these. Our profile `demo` differs from `release` in that it optimises for size.
 
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 
-use std::path::PathBuf;
-
 fn main() {
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").unwrap_or_default());
-    let build = out.ancestors().find(|folder| folder.ends_with("build"));
-    let name = build.and_then(|build| build.parent()?.file_name()?.to_str());
-    println!("cargo::rustc-env=BUILD_PROFILE={}", name.unwrap_or("unknown"));
+    let [profile, level] = ["PROFILE", "OPT_LEVEL"].map(|name| std::env::var(name).unwrap_or_default());
+    let name = match (profile.as_str(), level.as_str()) {
+        ("debug", _) => "debug",
+        ("release", "3") => "release",
+        ("release", "z") => "demo",
+        _ => "unknown",
+    };
+    println!("cargo::rustc-env=BUILD_PROFILE={name}");
     println!("cargo::rerun-if-changed=build.rs");
 }

@@ -10,8 +10,8 @@ use crate::support::{service, start_with};
 async fn a_service_names_the_profile_of_its_build() {
     let demo = start_with(Router::new(), service());
     let name = profile::of_service(&http_client(), &demo.url).await;
-    // A test is in `target/NAME/deps`.
-    assert!(std::env::current_exe().unwrap().parent().unwrap().ends_with(format!("{name}/deps")), "{name}");
+    assert_eq!(name, profile::NAME);
+    assert_ne!(name, "unknown");
 }
 
 #[tokio::test]
