@@ -412,30 +412,30 @@ mod tests {
 
     #[test]
     fn the_default_compares_six_strategies() {
-        let Command::Compare(args) = Args::parse_from(["loadtest", "compare"]).command else {
+        let Command::Compare(args) = testkit::parse_flags::<Args>(["loadtest", "compare"]).command else {
             panic!("compare");
         };
         assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 5));
         let names: Vec<_> = args.strategies.iter().map(|s| s.name()).collect();
         assert_eq!(names, ["none", "process", "raft-unfenced", "raft", "atomic", "optimistic"]);
         assert_eq!(args.widen_ms, 0);
-        let all = Args::parse_from(["loadtest", "compare", "--strategies", "all"]).command;
+        let all = testkit::parse_flags::<Args>(["loadtest", "compare", "--strategies", "all"]).command;
         assert!(matches!(all, Command::Compare(args) if args.strategies == Strategy::ALL));
     }
 
     #[test]
     fn a_quick_comparison_has_all_experiments_at_their_full_size() {
-        let args = CompareArgs::parse_from(["compare", "--quick"]);
+        let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
         assert_eq!((args.experiments.len(), args.strategies.len()), (6, 3));
         assert_eq!((args.capacity, args.buyers, args.rounds), (100, 1000, 1));
-        assert_eq!(CompareArgs::parse_from(["compare", "--quick", "--rounds=3"]).rounds, 3);
+        assert_eq!(testkit::parse_flags::<CompareArgs>(["compare", "--quick", "--rounds=3"]).rounds, 3);
     }
 
     #[test]
     fn a_comparison_of_chosen_strategies_has_its_details() {
         let flags = ["--seed=1", "--quick", "--details", "--strategies=raft"];
         assert_eq!(
-            flags.map(|flag| CompareArgs::parse_from(["compare", flag]).details),
+            flags.map(|flag| testkit::parse_flags::<CompareArgs>(["compare", flag]).details),
             [false, false, true, true]
         );
     }
@@ -443,13 +443,13 @@ mod tests {
     #[test]
     fn a_sale_takes_the_options_of_goose() {
         let args = ["loadtest", "sale", "-u", "20", "--run-time", "1m", "--report-file", "sale.html"];
-        let Command::Sale(args) = Args::parse_from(args).command else { panic!("sale") };
+        let Command::Sale(args) = testkit::parse_flags::<Args>(args).command else { panic!("sale") };
         assert_eq!((args.goose.users, args.goose.report_file), (Some(20), vec!["sale.html".to_owned()]));
     }
 
     #[test]
     fn lists_and_durations_are_read_as_people_type_them() {
-        let args = CompareArgs::parse_from([
+        let args = testkit::parse_flags::<CompareArgs>([
             "compare",
             "--strategies=None, raft",
             "--widen-ms=1.5s",
@@ -457,8 +457,11 @@ mod tests {
         ]);
         assert_eq!(args.strategies, [Strategy::None, Strategy::Raft]);
         assert_eq!((args.widen_ms, args.max_p99_ms), (1500, Some(90_000.0)));
-        assert_eq!(ThroughputArgs::parse_from(["throughput", "--seconds=500ms"]).time.as_millis(), 500);
-        assert!(CompareArgs::try_parse_from(["compare", "--max-p99-ms=nan"]).is_err());
+        assert_eq!(
+            testkit::parse_flags::<ThroughputArgs>(["throughput", "--seconds=500ms"]).time.as_millis(),
+            500
+        );
+        assert!(testkit::try_parse_flags::<CompareArgs>(["compare", "--max-p99-ms=nan"]).is_err());
     }
 
     #[test]
@@ -466,7 +469,10 @@ mod tests {
         for bad in
             [["--buyers", "0"], ["--rounds", "0"], ["--capacity", "1000001"], ["--strategies", "mutex"]]
         {
-            assert!(Args::try_parse_from(["loadtest", "compare"].into_iter().chain(bad)).is_err(), "{bad:?}");
+            assert!(
+                testkit::try_parse_flags::<Args>(["loadtest", "compare"].into_iter().chain(bad)).is_err(),
+                "{bad:?}"
+            );
         }
     }
 }

@@ -23,6 +23,7 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().collect();
     let is_like_k6 = arguments.get(1).is_some_and(|command| command == "run");
     let failed = if is_like_k6 { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match Args::try_parse_from(&arguments) {
         Ok(args) => run(args).inspect_err(|error| errln!("loadtest: {error:#}")).unwrap_or(failed).into(),
         Err(error) => help::HELP.usage(&error, help::command(), &arguments, failed),
@@ -62,6 +63,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
 /// Runs `sale --list` and similar options in another process, and passes its output on. goose prints these texts itself and
 /// then exits, so this process could not handle an output that fails.
 fn describe_goose() -> anyhow::Result<u8> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = process::Command::new(env::current_exe()?);
     let described = command.args(env::args_os().skip(1)).env(DESCRIBES_GOOSE, "1").output()?;
     kit_output::stdout().write_all(&described.stdout)?;

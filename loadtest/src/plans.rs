@@ -127,13 +127,11 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
 
     #[test]
     fn the_sides_of_an_experiment_differ_in_one_setting() {
-        let args = CompareArgs::parse_from(["compare"]);
+        let args = testkit::parse_flags::<CompareArgs>(["compare"]);
         assert_eq!(args.experiments.len(), 6);
         for &experiment in &args.experiments {
             let sides = sides(experiment, &args);
@@ -152,7 +150,7 @@ mod tests {
 
     #[test]
     fn each_lock_is_also_compared_without_its_check() {
-        let args = CompareArgs::parse_from(["compare"]);
+        let args = testkit::parse_flags::<CompareArgs>(["compare"]);
         for experiment in [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice] {
             let settings: Vec<_> = sides(experiment, &args).into_iter().map(|(setting, _)| setting).collect();
             assert!(["none", "raft-unfenced", "raft"].iter().all(|it| settings.contains(it)), "{settings:?}");

@@ -73,6 +73,7 @@ fn init(path: &Path) -> anyhow::Result<()> {
 
 fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     let certificates = env::vars_os().filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR");
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(env::current_exe()?);
     command.env_clear().envs(certificates).envs(variables::of(args)?);
     // The logins of all buyers can take long, because hashing a password is slow. So can the comparison of 10,000 answers.

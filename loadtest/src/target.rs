@@ -3,7 +3,7 @@
 //! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped, and
 //! when this program ends in any way.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Once;
 
@@ -60,6 +60,7 @@ pub struct Target {
 
 impl Target {
     /// Connects to the running shop that the flags name. Without one, starts the program beside this one.
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     pub async fn open(args: &ShopArgs) -> anyhow::Result<Self> {
         if let Some(url) = given(&args.target) {
             anyhow::ensure!(
@@ -81,8 +82,15 @@ impl Target {
 
     /// Starts a `last-ticket` program, and waits until a purchase would succeed.
     pub async fn start(args: &ShopArgs, program: &Path) -> anyhow::Result<Self> {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
+        let command = Command::new(program);
+        Self::start_with(args, command).await
+    }
+
+    /// Like [`Target::start`], with a command whose environment the caller has chosen.
+    pub async fn start_with(args: &ShopArgs, mut command: Command) -> anyhow::Result<Self> {
+        let program = PathBuf::from(command.as_std().get_program());
         let files = tempfile::tempdir().context("cannot create a folder for the shop's files")?;
-        let mut command = Command::new(program);
         command.arg("--data-dir").arg(files.path());
         for name in NOT_INHERITED {
             command.env_remove(name);

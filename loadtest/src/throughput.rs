@@ -116,6 +116,7 @@ impl<'a> Contender<'a> {
 
 async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<Target> {
     match program {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         Some(program) => Target::start(&args.shop, program).await,
         None => Target::open(&args.shop).await,
     }

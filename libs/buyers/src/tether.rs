@@ -18,6 +18,7 @@ pub struct Tether {
 impl Tether {
     /// Starts an empty group.
     pub fn new() -> io::Result<Self> {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let watcher = Command::new("/bin/sh")
             .args(["-c", "read -r line; kill -s KILL 0"])
             .stdin(Stdio::piped())

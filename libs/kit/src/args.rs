@@ -137,13 +137,19 @@ impl PresenterArgs {
 
 /// Returns the settings that a program has without any flag. Ignores the environment, so that tests can rely on them.
 pub fn defaults<A: clap::Args>() -> A {
-    let command = A::augment_args(Command::new("defaults")).mut_args(|arg| {
+    #[expect(clippy::disallowed_methods, reason = "the command reads no variables")]
+    let matches = without_variables(A::augment_args(Command::new("defaults"))).get_matches_from(["defaults"]);
+    A::from_arg_matches(&matches).expect("every flag has a default")
+}
+
+/// Makes a command and its subcommands ignore the environment.
+pub fn without_variables(command: Command) -> Command {
+    command.mut_subcommands(without_variables).mut_args(|arg| {
         let reads_variable =
             arg.get_default_values().iter().any(|value| value.as_encoded_bytes().starts_with(b"env:"));
         let arg = arg.env(None::<&'static str>);
         if reads_variable { arg.default_value("env:") } else { arg }
-    });
-    A::from_arg_matches(&command.get_matches_from(["defaults"])).expect("every flag has a default")
+    })
 }
 
 /// Makes a program ignore the variables that are not meant for it. `arguments` is its command line.

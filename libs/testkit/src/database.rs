@@ -2,12 +2,27 @@
 //!
 //! SQLite and PostgreSQL behave differently. For example, a missing parameter is NULL on SQLite and an error
 //! on PostgreSQL. So [`for_each_engine!`] runs a test on both. If PostgreSQL is not installed, the test
-//! prints SKIPPED and passes. If the variable `CI` is set, it fails.
+//! is reported as [skipped](crate::skip()).
 
 use sqlx::{AssertSqlSafe, Connection as _};
 
-use crate::server::Database;
-use crate::skip::skip;
+use crate::Tool;
+use crate::server::{Database, given_url};
+use crate::skip::{shell_lacks, skip};
+
+/// Services that run inside the test read these, as psql does, and the URL of a test does not override them. It does
+/// override the usual ones, such as `PGHOST` and `PGUSER`.
+const CONNECTION_VARIABLES: [&str; 9] = [
+    "PGCHANNELBINDING",
+    "PGCONNECT_TIMEOUT",
+    "PGGSS",
+    "PGHOSTADDR",
+    "PGOPTIONS",
+    "PGREQUIRE",
+    "PGSERVICE",
+    "PGSSL",
+    "PGTARGETSESSIONATTRS",
+];
 
 /// A new database. Dropping it deletes the database.
 #[derive(Debug)]
@@ -84,32 +99,31 @@ fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
     format!("sqlite://{}", dir.path().join(format!("{name}.db")).display())
 }
 
-/// Creates a PostgreSQL database: on the server of `TEST_DATABASE_URL`, or else on a server that this process
-/// starts. Returns `None` if PostgreSQL is not installed.
+/// Creates a PostgreSQL database: on the server of `LAST_TICKET_TEST_DATABASE_URL`, or else on a server that this process
+/// starts. Returns `None` if the test is skipped.
 ///
 /// # Panics
-/// If `CI` or `TEST_DATABASE_URL` is set and there is no server.
+/// If the variable is set, and its server does not answer.
 pub async fn postgres() -> Option<TestDb> {
     postgres_on(false).await
 }
 
 /// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart) the server.
-///
-/// # Panics
-/// If `CI` is set and PostgreSQL is not installed.
 pub async fn own_postgres() -> Option<TestDb> {
     postgres_on(true).await
 }
 
 async fn postgres_on(own: bool) -> Option<TestDb> {
     crate::allow_many_files();
+    let is_given = !own && given_url().is_some();
+    if !shell_lacks(&CONNECTION_VARIABLES) || (!is_given && Tool::POSTGRES.find().is_none()) {
+        return None;
+    }
     match Database::fresh(own).await {
         Ok(database) => Some(TestDb { url: database.url().to_owned(), keep: Keep::Postgres { database } }),
-        Err(why) if !own && std::env::var_os("TEST_DATABASE_URL").is_some() => {
-            panic!("this test needs PostgreSQL: {why:#}")
-        }
+        Err(why) if is_given => panic!("this test needs PostgreSQL: {why:#}"),
         Err(why) => {
-            skip(&format!("PostgreSQL ({why:#}); install it or set TEST_DATABASE_URL"));
+            skip(&format!("a PostgreSQL that starts ({why:#})"));
             None
         }
     }

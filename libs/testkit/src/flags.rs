@@ -1,6 +1,29 @@
-//! Checks the command line of a program.
+//! Parses and checks the command line of a program inside the test's own process.
 
-use clap::Command;
+use std::ffi::OsString;
+
+use clap::{Command, Parser};
+
+/// Parses a command line as if no environment variable were set. `clippy.toml` forbids clap's own methods for that.
+///
+/// # Panics
+/// If the command line is wrong.
+#[track_caller]
+pub fn parse_flags<P: Parser>(words: impl IntoIterator<Item: Into<OsString> + Clone>) -> P {
+    try_parse_flags(words).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Like [`parse_flags`], for a command line that may be wrong.
+///
+/// # Errors
+/// The error that the program would print.
+pub fn try_parse_flags<P: Parser>(
+    words: impl IntoIterator<Item: Into<OsString> + Clone>,
+) -> Result<P, clap::Error> {
+    #[expect(clippy::disallowed_methods, reason = "this is its replacement")]
+    let matches = service_kit::args::without_variables(P::command()).try_get_matches_from(words)?;
+    P::from_arg_matches(&matches)
+}
 
 /// Checks that each flag of a program and of its subcommands has an environment variable and a help text.
 /// Kubernetes must not use the name of the variable.

@@ -12,13 +12,16 @@
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockCluster`] runs lock nodes inside the test.
 //! * [`LockServer`] starts Redis, etcd or Consul.
-//! * [`Program`] starts, stops and kills a real program.
+//! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags without them.
+//! * [`Program`] waits for a real program, and stops or kills it.
+//! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
 //! * [`sample()`] chooses the cases of the quick run.
 //! * [`skip()`] reports a test that lacks a program.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod breakpoint;
+mod command;
 mod commits;
 mod cut;
 mod database;
@@ -34,24 +37,29 @@ mod replication;
 mod reply;
 mod sample;
 mod server;
+mod signals;
 mod skip;
+mod tools;
 mod wall_clock;
 
 pub use breakpoint::Breakpoint;
+pub use command::{binary, blocking_command, command, inherited};
 pub use commits::{break_commits, mend_commits};
 pub use cut::cut_after;
 pub use database::{TestDb, each_engine, own_postgres, postgres, sqlite};
 pub use documented::check_documented;
 pub use eventually::{eventually, found_within, wait_ready};
-pub use flags::check_flags;
+pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_cluster::{LockCluster, lock_members};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
 pub use plans::{EXPLAIN_PREPARED, looks_up_by};
-pub use program::{Program, binary, free_ports};
+pub use program::{Program, free_ports};
 pub use reply::{Reply, send, try_send};
 pub use sample::sample;
-pub use skip::{skip, skip_on_this_system};
+pub use signals::{has_ended, signal};
+pub use skip::{shell_lacks, skip, skip_on_this_system};
+pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 
 /// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and the tests that run

@@ -1,7 +1,7 @@
 //! Starts Redis, etcd and Consul for tests.
 //!
 //! Each server has free ports and a temporary folder, which it keeps when it is killed and started again. If a server is not
-//! installed, the test prints SKIPPED and passes. If the variable `CI` is set, it fails.
+//! installed or too old, the test is reported as [skipped](crate::skip()).
 
 use std::{path::Path, time::Duration};
 
@@ -11,7 +11,7 @@ use tokio::{
     process::Command,
 };
 
-use crate::{Program, eventually, free_ports};
+use crate::{Program, Tool, eventually, free_ports};
 
 const START_WITHIN: Duration = Duration::from_secs(60);
 
@@ -29,10 +29,7 @@ impl LockServer {
     /// The token with which the start asks a Consul that has access rules.
     pub const CONSUL_TOKEN: &str = "known-to-this-test";
 
-    /// Starts `redis`, `etcd` or `consul`. Returns `None` if it is not installed.
-    ///
-    /// # Panics
-    /// If `CI` is set and it is not installed.
+    /// Starts `redis`, `etcd` or `consul`. Returns `None` if it is not installed, or too old.
     pub async fn start(name: &'static str) -> Option<Self> {
         Self::start_with(name, "").await
     }
@@ -63,21 +60,16 @@ impl LockServer {
     }
 
     fn spawn(name: &'static str, ports: Vec<u16>, flags: String) -> Option<Self> {
+        let tool = match name {
+            "redis" => Tool::REDIS,
+            "etcd" => Tool::ETCD,
+            _ => Tool::CONSUL,
+        };
+        tool.find()?;
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
-        match Program::spawn(name, command(name, &ports, &flags, dir.path())) {
-            Ok(program) => Some(Self { name, ports, flags, dir, program }),
-            Err(why) => {
-                let how = match name {
-                    "redis" => "apt-get install redis-server",
-                    "etcd" => "apt-get install etcd-server",
-                    _ => {
-                        "put the program `consul` from https://developer.hashicorp.com/consul/install into the PATH"
-                    }
-                };
-                crate::skip(&format!("{name} ({why:#}); {how}"));
-                None
-            }
-        }
+        let program =
+            Program::spawn(name, command(name, &ports, &flags, dir.path())).expect("it is installed");
+        Some(Self { name, ports, flags, dir, program })
     }
 
     /// Returns the URL for clients.
@@ -166,7 +158,7 @@ fn command(name: &str, ports: &[u16], flags: &str, dir: &Path) -> Command {
             ),
         ),
     };
-    let mut command = Command::new(program);
+    let mut command = crate::command(program);
     command.args(args.split_whitespace()).args(flags.split_whitespace()).current_dir(dir);
     command
 }

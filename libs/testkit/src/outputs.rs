@@ -33,7 +33,7 @@ pub fn full_disk() -> File {
 /// Waits for the end of a program, after a signal such as `TERM` if one is given.
 pub async fn end_of(program: Child, signal: Option<&str>) -> Output {
     if let Some(signal) = signal {
-        crate::program::send(program.id(), signal).await.expect("the program runs");
+        crate::signal(program.id().expect("the program runs"), signal);
     }
     let ended = tokio::time::timeout(END_WITHIN, program.wait_with_output()).await;
     ended.expect("the program ends").expect("the program was started here")

@@ -5,17 +5,18 @@
 
 use std::{
     ffi::OsStr,
-    path::PathBuf,
     process::{ExitStatus, Stdio},
     time::Duration,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, BufReader},
     process::{Child, Command},
     sync::watch,
 };
+
+use crate::{binary, signals};
 
 /// A running program.
 #[derive(Debug)]
@@ -34,29 +35,15 @@ pub fn free_ports(count: usize) -> Vec<u16> {
     service_kit::free_ports(count).expect("enough free ports")
 }
 
-/// Returns the path of a program of this workspace.
-///
-/// # Panics
-/// If it was not built. A test does not build it, because this could build many crates again with other
-/// features.
-pub fn binary(name: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("a test knows its own path");
-    // target/<profile>/deps/it-0123456789abcdef
-    let profile = test.parent().and_then(|deps| deps.parent()).expect("tests live in target/<profile>/deps");
-    let path = profile.join(name);
-    assert!(path.exists(), "{} is missing: build it first (cargo build --bin {name})", path.display());
-    path
-}
-
 impl Program {
     /// Starts a program of this workspace. `name` marks its output, for example "inventory-2".
     pub fn start<A: AsRef<OsStr>>(name: &str, program: &str, args: impl IntoIterator<Item = A>) -> Self {
-        let mut command = Command::new(binary(program));
+        let mut command = crate::command(binary(program));
         command.args(args);
         Self::spawn(name, command).unwrap_or_else(|error| panic!("{error:#}"))
     }
 
-    /// Starts any command.
+    /// Starts any [`command`](crate::command()).
     pub fn spawn(name: &str, mut command: Command) -> anyhow::Result<Self> {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().with_context(|| format!("cannot start {name}"))?;
@@ -95,7 +82,7 @@ impl Program {
     /// # Panics
     /// If it does not end in time.
     pub async fn terminate(&mut self, within: Duration) -> ExitStatus {
-        self.signal("TERM").await;
+        self.signal("TERM");
         self.wait(within).await
     }
 
@@ -104,25 +91,22 @@ impl Program {
     /// # Panics
     /// If it does not end in time.
     pub async fn interrupt(&mut self, within: Duration) -> ExitStatus {
-        self.signal("INT").await;
+        self.signal("INT");
         self.wait(within).await
     }
 
     /// Pauses the program with SIGSTOP, and waits until it has stopped. Its connections stay open.
     pub async fn pause(&self) {
-        self.signal("STOP").await;
+        self.signal("STOP");
         // On a busy machine, its other threads run until one thread has received the signal.
-        let pid = self.pid().expect("it has got the signal").to_string();
-        crate::eventually(Duration::from_secs(60), &format!("{} to stop", self.name), async || {
-            let state = Command::new("ps").args(["-o", "state=", "-p", &pid]).output().await;
-            state.expect("the command `ps` runs").stdout.contains(&b'T').then_some(())
-        })
-        .await;
+        let pid = self.pid().expect("it has got the signal");
+        let has_stopped = async || signals::has_stopped(pid).then_some(());
+        crate::eventually(Duration::from_secs(60), &format!("{} to stop", self.name), has_stopped).await;
     }
 
     /// Continues a paused program.
     pub async fn resume(&self) {
-        self.signal("CONT").await;
+        self.signal("CONT");
     }
 
     /// Waits until the program ends.
@@ -136,17 +120,9 @@ impl Program {
         status.unwrap_or_else(|error| panic!("cannot wait for {name}: {error}"))
     }
 
-    async fn signal(&self, signal: &str) {
-        send(self.pid(), signal).await.unwrap_or_else(|error| panic!("{}: {error:#}", self.name));
+    fn signal(&self, signal: &str) {
+        signals::signal(self.pid().unwrap_or_else(|| panic!("{} has ended already", self.name)), signal);
     }
-}
-
-/// Uses the command `kill`, because the system call would need unsafe code.
-pub(crate) async fn send(pid: Option<u32>, signal: &str) -> anyhow::Result<()> {
-    let pid = pid.context("has ended already")?;
-    let status = Command::new("kill").arg(format!("-{signal}")).arg(pid.to_string()).status().await?;
-    ensure!(status.success(), "cannot send SIG{signal} to {pid}");
-    Ok(())
 }
 
 /// Copies a program's output to the test's output, and finds the line `ready <url>`.

@@ -1,7 +1,8 @@
 //! Finds or starts a PostgreSQL server for tests.
 //!
-//! `TEST_DATABASE_URL` can name a server. Otherwise each test process starts its own in a temporary
-//! folder, with the programs from `/usr/lib/postgresql`. This takes a second or two, so the server stays until the process ends.
+//! `LAST_TICKET_TEST_DATABASE_URL` can name a server. Otherwise each test process starts its own in a
+//! temporary folder, with the programs that are installed. This takes a second or two, so the server stays until
+//! the process ends.
 //!
 //! PostgreSQL refuses to run as root, so root starts it as the user `postgres`. The server must end with its
 //! test, also if the test is killed. So a shell starts the server and waits on a pipe from the test process.
@@ -15,13 +16,13 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use parking_lot::Mutex;
 use sqlx::{AssertSqlSafe, Connection as _, SqlSafeStr as _};
 use sqlx_postgres::PgConnection;
 use tokio::sync::OnceCell;
 
-use crate::{eventually, free_ports};
+use crate::{blocking_command, eventually, free_ports};
 
 /// Each instance of a service can open 6 connections, and a test can start many instances.
 const CONNECTIONS_MAX: u32 = 400;
@@ -37,7 +38,7 @@ pub(crate) struct Database {
 
 #[derive(Debug)]
 enum Server {
-    /// The server of `TEST_DATABASE_URL`, or that of this process. The databases must be deleted after the test.
+    /// The server of [`given_url`], or that of this process. The databases must be deleted after the test.
     Shared { admin_url: String },
     /// A server for one test. It is deleted with all its databases.
     Own { server: OwnServer },
@@ -71,7 +72,7 @@ impl Database {
     pub(crate) fn prepare_standby(&self, primary: Option<&Self>) -> anyhow::Result<()> {
         let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
         let copy = server.dir.path().join("standby");
-        let mut backup = Command::new(newest_bin()?.join("pg_basebackup"));
+        let mut backup = blocking_command(installed()?.join("pg_basebackup"));
         backup.args(primary.map(|_| "--write-recovery-conf"));
         let source = server_of(&primary.unwrap_or(self).url);
         backup
@@ -91,14 +92,14 @@ impl Database {
     }
 }
 
-/// Returns the URL of the server that the tests share. The first test starts it if `TEST_DATABASE_URL` names none.
+/// Returns the URL of the server that the tests share. The first test starts it if none is given.
 async fn shared_server() -> anyhow::Result<String> {
     static OF_THIS_PROCESS: OnceCell<OwnServer> = OnceCell::const_new();
-    let Ok(url) = std::env::var("TEST_DATABASE_URL") else {
+    let Some(url) = given_url() else {
         return Ok(OF_THIS_PROCESS.get_or_try_init(OwnServer::start).await?.url.clone());
     };
     let connection = PgConnection::connect(&format!("{}/postgres", server_of(&url))).await;
-    connection.with_context(|| format!("TEST_DATABASE_URL is {url}"))?.close().await?;
+    connection.context("cannot connect to LAST_TICKET_TEST_DATABASE_URL")?.close().await?;
     Ok(server_of(&url).to_owned())
 }
 
@@ -153,7 +154,7 @@ struct OwnServer {
 
 impl OwnServer {
     async fn start() -> anyhow::Result<Self> {
-        let bin = newest_bin()?;
+        let bin = installed()?;
         let user = server_user()?;
         let dir = tempfile::Builder::new().prefix("last-ticket-pg-").tempdir()?;
         if let Some(user) = user {
@@ -169,9 +170,13 @@ impl OwnServer {
         let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
         let admin_url = format!("{}/postgres", server.url);
         eventually(START_WITHIN, "PostgreSQL to take connections", async || {
-            PgConnection::connect(&admin_url).await.ok()?.close().await.ok()
+            let log = std::fs::read_to_string(server.dir.path().join("log")).unwrap_or_default();
+            if log.contains("database system is shut down") {
+                return Some(Err(anyhow!("{}", log.trim().replace('\n', " "))));
+            }
+            PgConnection::connect(&admin_url).await.ok()?.close().await.ok().map(Ok)
         })
-        .await;
+        .await?;
         Ok(server)
     }
 }
@@ -188,10 +193,10 @@ fn create_data(bin: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()>
     // In memory, because nothing would delete a file at the end of the process.
     static ARCHIVE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
     let mut archive = ARCHIVE.lock();
-    let mut tar = Command::new("tar");
+    let mut tar = blocking_command("tar");
     tar.arg("-C").arg(dir);
     if archive.is_empty() {
-        let mut initdb = Command::new(bin.join("initdb"));
+        let mut initdb = blocking_command(bin.join("initdb"));
         initdb.args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-locale", "--no-sync"]);
         run_as(initdb.arg("--pgdata").arg(dir.join("data")), user)?;
         *archive = run_as(tar.args(["-cf", "-", "data"]), user)?;
@@ -228,7 +233,7 @@ fn spawn_watched(
             "$@" </dev/null & server=$!
         done
         kill -QUIT "$server"; wait "$server"; rm -rf "$dir""#;
-    let mut watcher = Command::new("sh");
+    let mut watcher = blocking_command("sh");
     watcher.args(["-c", WATCH, "sh"]).arg(dir).arg(bin.join("postgres"));
     watcher.arg("-D").arg(data).arg("-p").arg(port.to_string()).arg("-k").arg(dir);
     let settings = [
@@ -247,16 +252,19 @@ fn spawn_watched(
     as_user(&mut watcher, user).spawn().context("cannot start PostgreSQL")
 }
 
-/// Returns the folder of the newest installed server.
-fn newest_bin() -> anyhow::Result<PathBuf> {
-    let installed =
-        std::fs::read_dir("/usr/lib/postgresql").context("there is no folder /usr/lib/postgresql")?;
-    let mut versions: Vec<u32> =
-        installed.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-    versions.sort_unstable();
-    let bin = |version| PathBuf::from(format!("/usr/lib/postgresql/{version}/bin"));
-    let newest = versions.into_iter().rev().map(bin).find(|bin| bin.join("initdb").exists());
-    newest.context("there is no server in /usr/lib/postgresql")
+/// Returns the URL of a server on which the tests may create databases. Other projects use `TEST_DATABASE_URL`, so this
+/// variable has our name.
+pub(crate) fn given_url() -> Option<String> {
+    std::env::var("LAST_TICKET_TEST_DATABASE_URL").ok().filter(|url| !url.is_empty())
+}
+
+/// Returns the folder with the programs of the installed server.
+fn installed() -> anyhow::Result<PathBuf> {
+    let bin = service_db::installed_postgres().context("PostgreSQL is not installed")?;
+    for client in ["pg_basebackup", "psql"] {
+        ensure!(bin.join(client).is_file(), "{} has no {client}", bin.display());
+    }
+    Ok(bin)
 }
 
 #[derive(Debug, Clone, Copy)]

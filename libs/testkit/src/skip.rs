@@ -2,13 +2,27 @@
 
 use std::io::Write as _;
 
+/// With the value 1, a test fails instead of being skipped. It is not `CI`, because the CI of other people sets that, too.
+const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
+
 /// Reports that the test is skipped because a program is not installed. `needs` names it, and says how to get it.
 ///
 /// # Panics
-/// If the variable `CI` is set: there, everything must be installed.
+/// If the variable `LAST_TICKET_NO_SKIPS` is 1, as in `.ci/run`: there, everything must be installed.
 pub fn skip(needs: &str) {
-    assert!(std::env::var_os("CI").is_none(), "this test needs {needs}");
+    let may_skip = std::env::var_os(NO_SKIPS).is_none_or(|value| value.is_empty() || value == "0");
+    assert!(may_skip, "{NO_SKIPS} is set, and this test needs {needs}");
     skip_on_this_system(needs);
+}
+
+/// Whether no variable begins with one of these names. Otherwise reports the test as skipped.
+///
+/// This is for variables that a library reads inside the test's own process. Safe Rust cannot remove them.
+pub fn shell_lacks(names: &[&str]) -> bool {
+    let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+    let mut set = set.filter_map(|(variable, _)| variable.into_string().ok());
+    let found = set.find(|variable| names.iter().any(|name| variable.starts_with(name)));
+    found.inspect(|variable| skip(&format!("a shell without {variable}; unset it"))).is_none()
 }
 
 /// Reports that the test is skipped because it needs something that cannot be installed, such as a feature of the kernel.

@@ -13,10 +13,7 @@ pub struct WallClock {
 }
 
 impl WallClock {
-    /// A correct clock, whose offset is kept in `file`. `None` without `libfaketime`; in CI it has to be installed.
-    ///
-    /// # Panics
-    /// If `CI` is set and there is no `libfaketime`.
+    /// A correct clock, whose offset is kept in `file`. Without `libfaketime`, reports the test as skipped.
     pub fn new(file: &Path) -> Option<Self> {
         let places = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
         let mut libraries = places.map(|place| place.path().join("faketime/libfaketimeMT.so.1"));

@@ -159,6 +159,7 @@ async fn play(
     plan: &Plan,
 ) -> anyhow::Result<(Outcome, Arc<Traffic>)> {
     // The variables of `loadtest run`, such as its limits, apply here too.
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
     let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
     let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];

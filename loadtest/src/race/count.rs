@@ -40,6 +40,7 @@ impl Server {
 }
 
 async fn output_of(command: &str, limit: Duration) -> anyhow::Result<Vec<u8>> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut group = ProcessGroup(shell.process_group(0).spawn().context("cannot start `sh`")?);

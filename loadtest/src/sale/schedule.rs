@@ -96,14 +96,13 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
     use crate::cli::SaleArgs;
 
     #[test]
     fn the_times_of_goose_may_have_fractions() {
-        let config = |words: &str| apply(SaleArgs::parse_from(words.split(' ')).goose, None).unwrap();
+        let config =
+            |words: &str| apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
         assert_eq!(config("sale --run-time 1.5m").run_time.as_deref(), Some("90"));
         for words in ["sale --users 5 --run-time 1.5s", "sale --test-plan 5,500ms;5,1.5s;0,0"] {
             assert_eq!(test_plan(&config(words)).unwrap().unwrap(), [(5, 500), (5, 1500), (0, 0)], "{words}");

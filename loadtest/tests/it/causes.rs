@@ -70,7 +70,7 @@ impl Programs {
     }
 
     async fn run(&mut self, program: &str, words: &str) -> String {
-        let mut command = tokio::process::Command::new(testkit::binary(program));
+        let mut command = testkit::command(testkit::binary(program));
         command.args(words.split_whitespace()).env("RUST_LOG", "error");
         let mut program = Program::spawn(program, command).unwrap();
         let url = program.ready(READY_WITHIN).await;

@@ -7,7 +7,6 @@ use buyers::Shop;
 use loadtest::target::Target;
 use serde_json::{Value, json};
 use testkit::{end_of, eventually};
-use tokio::process::Command;
 
 use crate::toy::{Defect, ToyShop};
 use crate::{command, has_row, loadtest, report};
@@ -15,8 +14,7 @@ use crate::{command, has_row, loadtest, report};
 const WITHIN: Duration = Duration::from_secs(120);
 
 async fn start() -> (Target, String) {
-    let target =
-        Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap();
+    let target = crate::real_shop().await;
     let words = format!("compare --experiments leader-fails --target {}", target.shop.base());
     (target, words)
 }
@@ -74,22 +72,14 @@ async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
 #[tokio::test]
 async fn a_terminal_gets_one_line_per_experiment_and_the_reason_of_a_failure() {
     const TERMINAL: &str = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
-    if !Command::new("python3")
-        .args(["-c", "import sys; assert sys.version_info >= (3, 10)"])
-        .output()
-        .await
-        .is_ok_and(|it| it.status.success())
-    {
-        testkit::skip("python3 (3.10 or newer), which provides the terminal");
-        return;
-    }
+    let Some(python) = testkit::Tool::PYTHON.since([3, 10]).find() else { return };
     let shown = async |flag: &str| {
         let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
         let words = format!(
             "compare --quick --strategies raft --capacity 5 --buyers 20 {flag} --target {}",
             toy.base()
         );
-        let mut command = Command::new("python3");
+        let mut command = testkit::command(&python);
         command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words.split_whitespace());
         command.env("LOADTEST_DETAILS", "false");
         crate::run(command.current_dir(out.path()).stdin(Stdio::null()).env("TERM", "xterm")).await

@@ -19,19 +19,25 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use futures::StreamExt as _;
+use loadtest::target::Target;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
 
 /// `loadtest` with these words, and with a folder for its reports.
 fn command(words: &str, out: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_loadtest"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_loadtest"));
     command.args(words.split(' ')).env("LOADTEST_OUT", out).current_dir(out).kill_on_drop(true);
     command
 }
 
 async fn loadtest(words: &str, out: &Path) -> (Option<i32>, String) {
     run(&mut command(words, out)).await
+}
+
+async fn real_shop() -> Target {
+    let command = testkit::command(testkit::binary("last-ticket"));
+    Target::start_with(&service_kit::args::defaults(), command).await.unwrap()
 }
 
 fn report(out: &Path) -> serde_json::Value {
@@ -71,7 +77,8 @@ fn has_row(text: &str, words: &str) -> bool {
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
     let out = tempfile::tempdir().unwrap();
-    let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 1";
+    // The delay makes buyers meet even on a busy machine, where they arrive far apart.
+    let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
     // The shop could not start if it used this variable.
     let (status, text) = run(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(0));

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use tokio::process::Command;
-
 use crate::toy::ToyShop;
 use crate::{command, loadtest, report, run};
 
-/// Returns the profile of this build: the name of the folder of its programs.
+/// Returns the profile of this build. For the usual profiles, cargo names the folder of the programs after it.
 pub(crate) fn own() -> &'static str {
-    Path::new(env!("CARGO_BIN_EXE_loadtest")).parent().unwrap().file_name().unwrap().to_str().unwrap()
+    let folder = Path::new(env!("CARGO_BIN_EXE_loadtest")).parent().unwrap().file_name().unwrap();
+    let usual = ["debug", "demo", "release"].into_iter().find(|name| folder == *name);
+    usual.unwrap_or(service_kit::profile::NAME)
 }
 
 /// Whether the text names these profiles, and then that of the load test. Lines may break anywhere.
@@ -45,7 +45,7 @@ async fn each_round_of_a_comparison_has_a_new_shop_and_the_ratio_has_its_error()
     let write = format!(
         "printf '%s\\n' '#!/bin/sh' 'echo >>starts' 'exec {shop:?} \"$@\"' >counted; chmod +x counted"
     );
-    assert_eq!(run(Command::new("sh").args(["-c", &write]).current_dir(out.path())).await.0, Some(0));
+    assert_eq!(run(testkit::command("sh").args(["-c", &write]).current_dir(out.path())).await.0, Some(0));
     let words =
         "throughput --rounds 2 --seconds 100ms --strategies atomic --measure latency --against ./counted";
     let (_, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;

@@ -4,7 +4,6 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
 
 use crate::toy::ToyShop;
 use crate::{command, loadtest, report, run};
@@ -24,8 +23,7 @@ async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
     let has_started =
         |line: String| ["has begun", "round 1/100", "currently idle"].iter().any(|sign| line.contains(sign));
     while !has_started(log.next_line().await.unwrap().expect("goose starts")) {}
-    let kill = format!("kill -s {signal} {}", process.id().unwrap());
-    assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+    testkit::signal(process.id().unwrap(), signal);
     // The shop writes to the same pipe, so the pipe stays open while the shop runs.
     let mut error = String::new();
     let closed = async {
@@ -86,7 +84,6 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
         let mut command = command(words, out.path());
         command.env("LOADTEST_TARGET", toy.base().replace("http://", "me:hunter2@"));
         command.envs(["HTTP_PROXY", "http_proxy", "ALL_PROXY"].map(|name| (name, &proxy_url)));
-        command.env_remove("NO_PROXY").env_remove("no_proxy");
         command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", out.path());
         let (status, text) = run(&mut command).await;
         assert_eq!((status, text.contains("hunter2")), (Some(0), false), "{words}");

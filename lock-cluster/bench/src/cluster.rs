@@ -123,6 +123,7 @@ impl Cluster {
     }
 
     fn spawn(&self, at: usize) -> anyhow::Result<Child> {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(&self.program);
         command.arg("--data-dir").arg(self.dir.join(format!("{}-{}", self.kind, at + 1)));
         match self.kind {

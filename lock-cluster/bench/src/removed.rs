@@ -27,12 +27,11 @@ pub(crate) fn explain(error: clap::Error) -> clap::Error {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     #[test]
     fn a_removed_argument_names_its_replacement() {
         for (old, new) in [("sessions", "use --clients"), ("--warm-up-ms=5", "a third of --measure-ms")] {
-            let error = super::explain(crate::Args::try_parse_from(["lock-bench", old]).unwrap_err());
+            let error =
+                super::explain(testkit::try_parse_flags::<crate::Args>(["lock-bench", old]).unwrap_err());
             assert!(error.to_string().contains(new), "{error}");
         }
     }

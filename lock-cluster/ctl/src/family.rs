@@ -83,6 +83,7 @@ pub(crate) fn descendants(spared: &[Pid]) -> Vec<Pid> {
 fn processes() -> Vec<(Pid, Pid)> {
     let pid = |text: &str| Pid::from_raw(text.trim().parse().ok()?);
     if cfg!(not(target_os = "linux")) {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let ps = std::process::Command::new("ps").args(["-A", "-o", "pid=", "-o", "ppid="]).output();
         let table = ps.ok().and_then(|ps| String::from_utf8(ps.stdout).ok()).unwrap_or_default();
         let rows = table.lines().filter_map(|line| line.trim().split_once(' '));

@@ -46,6 +46,7 @@ pub(crate) fn supervise() -> io::Result<ExitCode> {
 
     // Under another name, so that killing `lockctl` by its name does not kill both processes.
     let program = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { env::current_exe()? };
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut keeper = Command::new(program);
     keeper.arg0("lock-keeper").args(env::args_os().skip(1)).env(OWNER, std::process::id().to_string());
     let keeper = Pid::from_child(&keeper.spawn()?);

@@ -113,6 +113,7 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
 }
 
 fn start(grant: &Grant, args: &LockArgs) -> io::Result<Pid> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(&args.command[0]);
     command
         .args(&args.command[1..])

@@ -52,6 +52,7 @@ use args::{Args, Command};
 async fn main() -> ExitCode {
     let output = Output::start("lockctl");
     let arguments: Vec<_> = std::env::args_os().collect();
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match Args::try_parse_from(&arguments) {
         Ok(args) => run(args).await.unwrap_or_else(|error| report(&error)),
         Err(error) => help::HELP.usage(&error, Args::command(), &arguments, 2),

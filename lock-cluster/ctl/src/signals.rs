@@ -65,7 +65,9 @@ fn ignored_on_linux() -> Option<u64> {
 /// trap such a signal.
 fn is_ignored_by_child(signal: Signal) -> bool {
     let script = format!("trap 'exit 1' {0}; kill -{0} $$; exit 0", signal.as_raw());
-    Command::new("/bin/sh").args(["-c", &script]).output().is_ok_and(|shell| shell.status.success())
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
+    let shell = Command::new("/bin/sh").args(["-c", &script]).output();
+    shell.is_ok_and(|shell| shell.status.success())
 }
 
 /// Signal 1 is the lowest bit.

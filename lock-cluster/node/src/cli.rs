@@ -192,20 +192,20 @@ mod tests {
     #[test]
     fn a_member_listens_where_the_list_says_unless_told_otherwise() {
         let args = ["lock-node", "--id", "2"].into_iter().chain(MEMBERS);
-        let config = Program::parse_from(args).node.into_config().unwrap();
+        let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:8502");
         assert_eq!(config.peer_addr.to_string(), "127.0.0.1:8602");
         assert_eq!(config.data_dir, PathBuf::from("data/lock-node-2"));
 
         let args = ["lock-node", "--id", "2", "--client-addr", "127.0.0.1:9"].into_iter().chain(MEMBERS);
-        let config = Program::parse_from(args).node.into_config().unwrap();
+        let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:9");
         assert_eq!(config.members.len(), 2);
     }
 
     #[test]
     fn a_lone_node_needs_only_its_id() {
-        let config = Program::parse_from(["lock-node", "--id", "7"]).node.into_config().unwrap();
+        let config = testkit::parse_flags::<Program>(["lock-node", "--id", "7"]).node.into_config().unwrap();
         assert_eq!(config.members.len(), 1);
         assert_eq!(config.me().unwrap().client_url(), "http://127.0.0.1:8501");
     }

@@ -83,6 +83,7 @@ fn main() -> ExitCode {
     let program = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
     let arguments: Vec<_> = std::env::args_os().collect();
     let mut command = only_own_variables(program.clone(), &arguments);
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match command.try_get_matches_from_mut(&arguments) {
         Ok(matches) => run_command(command, &matches).map_or_else(
             |error| {

@@ -70,6 +70,7 @@ impl Args {
         if std::env::var("PUBLIC_URL").is_ok_and(|value| value.starts_with(['/', '.'])) {
             command = command.mut_arg("public_url", |arg| arg.env(None::<&str>));
         }
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let matches = command.try_get_matches_from_mut(arguments)?;
         let named = command.get_arguments().filter(|arg| {
             matches
@@ -165,8 +166,6 @@ pub(crate) async fn run_all(
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
 
     #[test]
@@ -176,10 +175,11 @@ mod tests {
 
     #[test]
     fn services_have_their_own_defaults() {
-        let service = |args: &[&str]| match Args::parse_from(["last-ticket"].iter().chain(args)).command {
-            Some(Command::Service(service)) => Some(service),
-            _ => None,
-        };
+        let service =
+            |args: &[&str]| match testkit::parse_flags::<Args>(["last-ticket"].iter().chain(args)).command {
+                Some(Command::Service(service)) => Some(service),
+                _ => None,
+            };
         let Some(Service::Inventory(args)) = service(&["inventory"]) else { panic!("inventory") };
         assert_eq!(args.config.service.listen.to_string(), "127.0.0.1:8201");
         assert_eq!(args.config.service.instance, "inventory-1");

@@ -117,6 +117,7 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
 async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("article.go"), include_str!("../article.go"))?;
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut build = Command::new("go");
     build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
     let build = bench.tether.spawn(&mut build).with_context(|| bench.say(GET_GO))?;
@@ -125,6 +126,7 @@ async fn next_waits_in_go(bench: &Bench) -> anyhow::Result<Duration> {
     ensure!(built.status.success(), "go build article.go: {}", String::from_utf8_lossy(&built.stderr));
     let urls = lock_urls(bench).await?.join(",");
     let lock = async || {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut program = Command::new(folder.path().join("article"));
         program.env("LOCK_URLS", &urls).stderr(Stdio::piped());
         program.envs(bench.lock_token.iter().map(|token| ("LOCK_CLIENT_TOKEN", token.expose())));

@@ -94,6 +94,7 @@ pub(crate) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
 
 /// Starts a third checkout as a separate process, and returns its URL.
 async fn start_checkout(shop: &dyn OwnShop, tether: &Tether) -> anyhow::Result<(Child, String)> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args(["checkout", "--listen", "127.0.0.1:0", "--instance", "checkout-3", "--enable-faults"])

@@ -10,6 +10,7 @@
 mod agreement;
 mod create;
 mod hosts;
+mod installed;
 mod names;
 mod parameters;
 mod password_file;
@@ -25,6 +26,7 @@ use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
+pub use self::installed::installed_postgres;
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
 use self::{hosts::Hosts, parameters::Parameters};
 use crate::{

@@ -5,14 +5,14 @@ use std::os::unix::fs::MetadataExt as _;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
-use testkit::{Program, TestDb, eventually, free_ports};
+use testkit::{Program, TestDb, Tool, eventually, free_ports};
 use tokio::net::TcpStream;
 
 use crate::support::{MIGRATIONS, New, SOON, address_of, ask, connect, refusal, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
-    let Some(db) = testkit::own_postgres().await else { return };
+    let (Some(db), Some(openssl)) = (testkit::own_postgres().await, Tool::OPENSSL.find()) else { return };
     // The server makes its certificate itself, so that the files belong to its user.
     let certificate = "copy (select where false) to program \
         'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
@@ -32,7 +32,7 @@ async fn a_url_can_require_tls() {
     let other = tempfile::tempdir().unwrap();
     let request =
         "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out root";
-    let mut openssl = std::process::Command::new("openssl");
+    let mut openssl = testkit::blocking_command(openssl);
     assert!(openssl.args(request.split(' ')).current_dir(&other).output().unwrap().status.success());
     let foreign = format!("sslrootcert={}/root", other.path().display());
     Db::connect(&format!("{url}&{foreign}"), MIGRATIONS).await.unwrap();
@@ -103,7 +103,7 @@ async fn a_database_in_latin1_says_why_it_refuses_a_name() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
-    let Some(db) = testkit::postgres().await else { return };
+    let (Some(db), Some(pgbouncer)) = (testkit::postgres().await, Tool::PGBOUNCER.find()) else { return };
     db.administer(&["create database {db}"]).await;
     let (server, name) = (address_of(&db), db.url().rsplit_once('/').unwrap().1);
     for mode in ["session", "transaction"] {
@@ -119,11 +119,9 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
                 server.port()
             );
             std::fs::write(&file, settings).unwrap();
-            let mut command = tokio::process::Command::new("/usr/sbin/pgbouncer");
+            let mut command = testkit::command(&pgbouncer);
             command.args(is_root.then_some("--user=nobody")).arg(file);
-            let Ok(_pooler) = Program::spawn("pgbouncer", command) else {
-                return testkit::skip("pgbouncer; apt-get install pgbouncer");
-            };
+            let _pooler = Program::spawn("pgbouncer", command).unwrap();
             eventually(SOON, "PgBouncer", async || TcpStream::connect(("127.0.0.1", port)).await.ok()).await;
             for database in [name, "not_listed"] {
                 let url = format!("postgres://postgres@127.0.0.1:{port}/{database}");

@@ -1,6 +1,7 @@
 //! Each URL that psql accepts leads to the same session, or is refused with the cause.
 
 use std::future::ready;
+use std::os::unix::fs::MetadataExt as _;
 
 use futures::{StreamExt as _, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -104,7 +105,7 @@ async fn server() -> Option<TestDb> {
 }
 
 async fn psql(url: &str) -> Result<String, String> {
-    let mut psql = tokio::process::Command::new("psql");
+    let mut psql = testkit::command(service_db::installed_postgres().unwrap().join("psql"));
     let output =
         psql.args(["-XAtw", "-c", SESSION, url]).env("PGCLIENTENCODING", "UTF8").output().await.unwrap();
     let text = |bytes| String::from_utf8_lossy(bytes).trim_end().to_owned();
@@ -120,10 +121,15 @@ async fn shop(url: &str) -> Result<String, String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
+    // Some of the URLs leave out what these variables would add.
+    if !testkit::shell_lacks(&["PGAPPNAME", "PGDATABASE", "PGPASSWORD"]) {
+        return;
+    }
     let Some(db) = server().await else { return };
     let (server, silent) = (address_of(&db), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let folder = ask(&format!("postgres://postgres@{server}/postgres"), "show unix_socket_directories").await;
-    let owner = std::process::Command::new("stat").args(["-c", "%U", &folder]).output().unwrap().stdout;
+    let owner = std::fs::metadata(&folder).unwrap().uid().to_string();
+    let owner = testkit::command("id").args(["-nu", &owner]).output().await.unwrap().stdout;
     let ipv6 = Relay::start("[::1]:0", server).await.map(|relay| relay.address).unwrap_or_else(|_| {
         testkit::skip_on_this_system("IPv6, for two of its URLs");
         server
@@ -176,7 +182,7 @@ async fn the_spellings_of_sqlx_work() {
         "options=-cwork_mem%3D7\nMB\n",
     ] {
         let session = shop(&format!("{}?{query}", db.url())).await.unwrap();
-        assert!(session.ends_with("7MB"), "{query}: {session}");
+        assert_eq!(session.split(" | ").nth(3), Some("7MB"), "{query}: {session}");
     }
 }
 

@@ -2,4 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod database;
+mod environment;
 mod program;
+mod tools;

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use tokio::process::Command;
-
 const WITHIN: Duration = Duration::from_secs(20);
 
 fn shell(script: &str) -> testkit::Program {
-    let mut command = Command::new("sh");
+    let mut command = testkit::command("sh");
     command.args(["-c", script]);
     testkit::Program::spawn("shell", command).unwrap()
 }

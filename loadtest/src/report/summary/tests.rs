@@ -1,6 +1,5 @@
 use buyers::failover::{Failover, Pause};
 use buyers::judge;
-use clap::Parser as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
@@ -53,7 +52,7 @@ fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u6
 
 /// Returns a default experiment whose sides have these rounds.
 fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>) -> ExperimentReport {
-    let args = CompareArgs::parse_from(["compare"]);
+    let args = testkit::parse_flags::<CompareArgs>(["compare"]);
     let side = |(setting, plan): (_, buyers::Plan)| SideReport {
         setting,
         result: judge::strategy(plan.strategy, rounds(setting)),
@@ -71,7 +70,7 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
 
 #[test]
 fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
-    let (names, mut zeros) = (CompareArgs::parse_from(["compare"]).experiments, 0);
+    let (names, mut zeros) = (testkit::parse_flags::<CompareArgs>(["compare"]).experiments, 0);
     for seed in 0..CASES {
         let (random, mut all) = (&mut StdRng::seed_from_u64(seed), Vec::new());
         for &name in &names {

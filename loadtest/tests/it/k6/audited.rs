@@ -43,7 +43,7 @@ async fn compare(url: &str, flags: &str, body: &str) -> (Option<i32>, String, St
 }
 
 async fn start() -> Target {
-    Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap()
+    crate::real_shop().await
 }
 
 async fn create(shop: &Shop, id: &str, capacity: u32) {

@@ -7,11 +7,10 @@ use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Command;
 use tokio::sync::Notify;
 
 use super::beside::same;
-use super::parity::{assert_same, assert_same_in_turn};
+use super::parity::assert_same;
 use super::{echo_server, script};
 use crate::{command, for_each_at_once, loadtest, run};
 
@@ -91,7 +90,7 @@ async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<
 
 async fn same_file(name: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts").join(name);
-    assert_same_in_turn(&file, &format!("-e BASE_URL={}", raw_server().await), 0, |_| true).await;
+    assert_same(&file, &format!("-e BASE_URL={}", raw_server().await), 0, |_| true).await;
 }
 
 async fn same_code(code: &str, server: &str, status: i32) {
@@ -180,17 +179,16 @@ async fn the_report_of_goose_counts_a_corrupt_body_as_a_failure() {
 #[tokio::test]
 #[cfg_attr(target_os = "macos", ignore = "needs SSL_CERT_FILE, and macOS uses its keychain")]
 async fn a_certificate_needs_a_known_issuer_unless_the_option_accepts_any() {
+    let Some(program) = testkit::Tool::OPENSSL.find() else { return };
     let openssl = |words: &str, folder: &Path| {
-        let mut command = Command::new("openssl");
+        let mut command = testkit::command(&program);
         command.args(words.split(' ')).current_dir(folder).kill_on_drop(true);
         command
     };
     let folder = script("export default () => console.log('status', http.get(__ENV.URL).status);");
     let new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=shop -keyout key -out cert \
                -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
-    let Ok(made) = openssl(new, folder.path()).output().await else {
-        return testkit::skip("openssl on the PATH");
-    };
+    let made = openssl(new, folder.path()).output().await.unwrap();
     assert!(made.status.success(), "{made:?}");
     let mut server = openssl("s_server -www -accept 127.0.0.1:0 -key key -cert cert", folder.path());
     let mut server = server.stdout(Stdio::piped()).spawn().unwrap();

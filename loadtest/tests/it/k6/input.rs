@@ -4,7 +4,6 @@ use std::process::Stdio;
 
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
 
 use super::{echo_server, script};
 use crate::{command, for_each_at_once, loadtest, run};
@@ -109,8 +108,7 @@ async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
         let mut process = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
         while !log.next_line().await.unwrap().expect("the script starts").contains("started") {}
-        let kill = format!("kill -s {signal} {}", process.id().unwrap());
-        assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
+        testkit::signal(process.id().unwrap(), signal);
         let output = process.wait_with_output().await.unwrap();
         let summary = String::from_utf8(output.stdout).unwrap();
         assert_eq!((output.status.code(), summary.contains(" 0 out of 1\n")), (Some(105), true), "{summary}");
@@ -134,7 +132,6 @@ async fn goose_counts_each_request_without_a_proxy_and_no_password_is_shown() {
     let mut command = command("run s.js -u 2 -i 4 --report-file report.json", folder.path());
     command.env("URL", echo_server().await.replace("//", "//me:hunter2@"));
     command.env("HTTP_PROXY", format!("http://{}", proxy.local_addr().unwrap()));
-    command.env_remove("NO_PROXY").env_remove("no_proxy");
     let (status, text) =
         run(command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", folder.path())).await;
     assert_eq!((status, text.contains("8 out of 20")), (Some(0), true));

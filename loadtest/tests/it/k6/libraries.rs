@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use tokio::process::Command;
-
 use super::beside::{folder, ours, same, same_as};
 use crate::for_each_at_once;
 
@@ -155,7 +153,9 @@ async fn the_command_in_the_refusal_of_typescript_gives_a_script_with_the_same_v
     assert_eq!((status, text.contains("and run tests/s.bundle.js")), (Some(255), true));
 
     let shell = async |command: &str| {
-        let mut shell = Command::new("sh");
+        let mut shell = testkit::command("sh");
+        // npm needs these to find its cache, and to reach its registry.
+        shell.envs(testkit::inherited(&["HOME", "HTTPS_PROXY", "NODE_EXTRA_CA_CERTS"]));
         shell.args(["-c", command]).env("npm_config_yes", "true").env("npm_config_prefer_offline", "true");
         crate::run(shell.current_dir(files.path()).kill_on_drop(true)).await.0
     };

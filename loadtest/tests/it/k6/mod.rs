@@ -1,4 +1,4 @@
-//! k6 scripts: beside the real k6, with bad input, and with a real shop.
+//! k6 scripts: beside the results of the real k6, with bad input, and with a real shop.
 
 mod audited;
 mod beside;
@@ -7,13 +7,13 @@ mod input;
 mod libraries;
 mod own_shop;
 mod parity;
+mod recorded;
 mod settings;
 mod shop;
 mod together;
 mod values;
 
 use std::io::Write as _;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::extract::Query;
@@ -48,16 +48,6 @@ fn script(code: &str) -> TempDir {
     let default = if code.contains("export default") { "" } else { "export default function () {}" };
     std::fs::write(folder.path().join("s.js"), format!("{IMPORTS}\n{code}\n{default}")).unwrap();
     folder
-}
-
-/// Whether the real k6 is installed. If it is not, reports that the test lacks its comparison.
-fn has_k6() -> bool {
-    static IS_INSTALLED: LazyLock<bool> =
-        LazyLock::new(|| std::process::Command::new("k6").arg("version").output().is_ok());
-    if !*IS_INSTALLED {
-        testkit::skip("k6 1.2 on the PATH: https://grafana.com/docs/k6/latest/set-up/install-k6/");
-    }
-    *IS_INSTALLED
 }
 
 /// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a delay in `ms`,

@@ -1,7 +1,5 @@
 //! `own-shop.js` with its variables, under `loadtest run` and under k6. The module `race` tests its verdicts.
 
-use tokio::process::Command;
-
 use super::parity::assert_same;
 use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, Stock, Traits};
 use crate::{command, for_each_at_once, loadtest, run};
@@ -16,12 +14,16 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
         (Traits { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
         (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, "", 99, "Seat 1 was sold 4 times."),
     ];
+    let k6 = testkit::Tool::K6.find();
     for_each_at_once(cases, async |(traits, sold_text, status, words)| {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
-        let mut k6 = Command::new("k6");
-        k6.args(["run", "--address=", "--no-usage-report"]).env("NO_PROXY", "*").kill_on_drop(true);
-        for mut program in [command("run", "/".as_ref())].into_iter().chain(super::has_k6().then_some(k6)) {
+        let k6 = k6.as_ref().map(|k6| {
+            let mut k6 = testkit::command(k6);
+            k6.args(["run", "--address=", "--no-usage-report"]).kill_on_drop(true);
+            k6
+        });
+        for mut program in [command("run", "/".as_ref())].into_iter().chain(k6) {
             let shop = Shop::start(traits).await;
             let flags = format!("-e URL={} -e SEATS=5 -e BUYERS=8 -e SOLD_TEXT={sold_text}", shop.url);
             let (exit, text) =

@@ -1,70 +1,34 @@
 //! The same script gives the same result under `loadtest run` and under the real k6.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::{echo_server, has_k6, script};
+use super::recorded::{Facts, assert_like_k6, case};
+use super::{echo_server, script};
 use crate::for_each_at_once;
 
 /// Metrics that depend on the speed or on the HTTP client, or that only k6 has.
 const NOT_COMPARED: [&str; 4] = ["vus", "data_", "http_req_sending", "http_req_tls_handshaking"];
 
-/// Checks the exit status of both programs, and compares their facts that `is_compared` selects. They run at the same time.
+/// Checks the exit status, and compares the facts that `is_compared` selects with those of k6.
 pub(super) async fn assert_same(script: &Path, flags: &str, status: i32, is_compared: fn(&str) -> bool) {
-    let (ours, theirs) = tokio::join!(our_facts(script, flags, status), facts_of_k6(script, flags, status));
-    compare(&ours, theirs, &title(script, flags), is_compared);
-}
-
-/// Like [`assert_same`], for a server on which the two programs would disturb each other.
-pub(super) async fn assert_same_in_turn(
-    script: &Path,
-    flags: &str,
-    status: i32,
-    is_compared: fn(&str) -> bool,
-) {
-    let ours = our_facts(script, flags, status).await;
-    compare(&ours, facts_of_k6(script, flags, status).await, &title(script, flags), is_compared);
-}
-
-fn compare(
-    ours: &BTreeSet<String>,
-    theirs: Option<BTreeSet<String>>,
-    title: &str,
-    is_compared: fn(&str) -> bool,
-) {
-    let Some(theirs) = theirs else { return };
-    let [only_ours, only_theirs] = [ours.difference(&theirs), theirs.difference(ours)].map(|facts| {
-        facts.filter(|fact| is_compared(fact)).map(|fact| format!("  {fact}\n")).collect::<String>()
-    });
-    assert!(only_ours == only_theirs, "{title}\nonly we:\n{only_ours}only k6:\n{only_theirs}");
-}
-
-async fn our_facts(script: &Path, flags: &str, status: i32) -> BTreeSet<String> {
-    facts(Command::new(env!("CARGO_BIN_EXE_loadtest")).arg("run"), script, flags, status).await
-}
-
-async fn facts_of_k6(script: &Path, flags: &str, status: i32) -> Option<BTreeSet<String>> {
-    if !has_k6() {
-        return None;
-    }
-    Some(
-        facts(Command::new("k6").args(["run", "--address=", "--log-format=raw"]), script, flags, status)
-            .await,
-    )
+    let compared = async |program: &mut Command| {
+        facts(program, script, flags, status).await.into_iter().filter(|fact| is_compared(fact)).collect()
+    };
+    let ours = compared(testkit::command(env!("CARGO_BIN_EXE_loadtest")).arg("run")).await;
+    assert_like_k6(&case(script, flags, status), &ours, async |mut k6| compared(&mut k6).await).await;
 }
 
 /// Returns the lines that the script has marked with `>>`, and the exported summary without its times.
-async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -> BTreeSet<String> {
+async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -> Facts {
     let export = tempfile::NamedTempFile::new().unwrap();
     program.args(["--no-usage-report", "--quiet", "--summary-export"]).args([export.path(), script]);
-    let (exit, text) =
-        crate::run(program.args(flags.split_whitespace()).env("NO_PROXY", "*").kill_on_drop(true)).await;
-    assert_eq!(exit, Some(status), "{program:?}: {}", title(script, flags));
+    let (exit, text) = crate::run(program.args(flags.split_whitespace()).kill_on_drop(true)).await;
+    assert_eq!(exit, Some(status), "{program:?}: {}", case(script, flags, status));
     // The init code runs a different number of times, so repeated lines count once.
-    let mut facts: BTreeSet<_> =
+    let mut facts: Facts =
         text.lines().filter_map(|line| Some(line.split_once(">> ")?.1.to_owned())).collect();
     let Ok(summary) = std::fs::read_to_string(export.path()).unwrap().parse::<Value>() else { return facts };
     facts.extend(["root_group", "setup_data"].map(|part| format!("{part} {}", summary[part])));
@@ -81,10 +45,6 @@ async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -
         }));
     }
     facts
-}
-
-fn title(script: &Path, flags: &str) -> String {
-    format!("{} {flags}", std::fs::read_to_string(script).unwrap().lines().nth(1).unwrap())
 }
 
 async fn same_file(name: &str, status: i32) {

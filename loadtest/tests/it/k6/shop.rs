@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use loadtest::target::Target;
-
-use super::parity::assert_same_in_turn;
+use super::parity::assert_same;
 use super::{OVERTAKE, script};
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, has_row, loadtest, run};
@@ -29,8 +27,7 @@ const PLAIN: &str = "
 
 #[tokio::test]
 async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
-    let target =
-        Target::start(&service_kit::args::defaults(), &testkit::binary("last-ticket")).await.unwrap();
+    let target = crate::real_shop().await;
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     let (real, overselling) = (target.shop.base(), &*toy.base());
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
@@ -53,9 +50,8 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
         ]);
     }
     for (name, shop, flags, status, is_compared) in cases {
-        // The id of a script's event is the time, which could be the same in both programs.
         let flags = format!("{flags} -e BASE_URL={shop}");
-        assert_same_in_turn(&Path::new(SCRIPTS).join(name), &flags, status, is_compared).await;
+        assert_same(&Path::new(SCRIPTS).join(name), &flags, status, is_compared).await;
     }
 }
 

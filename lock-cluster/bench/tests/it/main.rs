@@ -14,20 +14,10 @@ const WITHIN: Duration = Duration::from_secs(120);
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
 fn lock_bench(dir: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_lock-bench"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-bench"));
     command.arg("--data-dir").arg(dir).arg("--lock-node").arg(binary("lock-node"));
     command.stdin(Stdio::null()).kill_on_drop(true);
     command
-}
-
-/// In CI, etcd has to be installed: a comparison that is always skipped proves nothing.
-fn etcd_is_installed() -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).any(|dir| dir.join("etcd").is_file());
-    if !found {
-        testkit::skip("etcd for its comparison; apt-get install etcd-server");
-    }
-    found
 }
 
 async fn finished(mut command: Command) -> (Output, String) {
@@ -50,7 +40,7 @@ async fn a_small_comparison_measures_every_point_on_both_clusters() {
     let count = |what: &str| text.lines().filter(|line| line.contains(what)).count();
     assert_eq!(
         (count("round 1: "), count("x to "), count("1 kills: ")),
-        match etcd_is_installed() {
+        match testkit::Tool::ETCD.find().is_some() {
             true => (6, 3, 2),
             false => (3, 0, 1),
         }
@@ -65,7 +55,7 @@ async fn a_small_comparison_measures_every_point_on_both_clusters() {
 
 #[tokio::test]
 async fn a_missing_lock_node_is_reported_with_the_command_that_builds_it() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_lock-bench"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-bench"));
     command.args(["--lock-node", "/nowhere/lock-node"]);
     let (output, text) = finished(command).await;
     assert!(!output.status.success());

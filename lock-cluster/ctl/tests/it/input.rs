@@ -24,7 +24,7 @@ async fn it_needs_no_certificates_and_follows_no_proxy() {
     let proxy = format!("http://{}", silent.local_addr().expect("an address"));
     let mut command = shell.command(&["status"]);
     command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", empty.path());
-    command.env("HTTP_PROXY", proxy).env_remove("NO_PROXY").env_remove("no_proxy");
+    command.env("HTTP_PROXY", proxy);
     let output = command.output().await.expect("it runs");
     assert!(output.status.success(), "{output:?}");
 }

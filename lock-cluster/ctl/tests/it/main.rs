@@ -66,7 +66,7 @@ impl Shell {
 
     /// The same, started by another program that has its say before.
     fn command_by(&self, starter: &[&str], args: &[&str]) -> Command {
-        let mut command = Command::new(starter[0]);
+        let mut command = testkit::command(starter[0]);
         command.args(&starter[1..]).arg(LOCKCTL).args(args);
         at(command, self.url())
     }
@@ -102,7 +102,7 @@ async fn held(mut command: Command) -> (Child, ChildStdin) {
 }
 
 fn lockctl(url: &str, args: &[&str]) -> Command {
-    let mut command = Command::new(LOCKCTL);
+    let mut command = testkit::command(LOCKCTL);
     command.args(args);
     at(command, url)
 }

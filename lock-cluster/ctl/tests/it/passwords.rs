@@ -1,10 +1,12 @@
 //! A password in the URL of a node is not shown.
 
-use std::process::Command;
-
 fn assert_hides_the_password(command: &[&str]) {
     let url = format!("http://me:secret@127.0.0.1:{}", testkit::free_ports(1)[0]);
-    let run = Command::new(crate::LOCKCTL).args(["--url", &url]).args(command).output().expect("it runs");
+    let run = testkit::blocking_command(crate::LOCKCTL)
+        .args(["--url", &url])
+        .args(command)
+        .output()
+        .expect("it runs");
     let output = crate::text(&[run.stdout, run.stderr].concat());
     assert!(output.contains("me:***@") && !output.contains("secret"), "{output}");
 }

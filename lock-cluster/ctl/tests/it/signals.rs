@@ -1,7 +1,6 @@
 //! Signals to `lockctl`, and those that it ignores.
 
 use testkit::eventually;
-use tokio::process::{Child, Command};
 
 use crate::{SOON, Shell, TTL_LONG, held};
 
@@ -21,7 +20,7 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
         let script = format!("trap 'exit 3' {signal}; exec 3<&0; echo held; cat <&3 & wait");
         let args = ["lock", "gate", "--", "sh", "-c", &script];
         let (mut holder, _input) = held(shell.command_by(HEARING, &args)).await;
-        send(signal, &holder).await;
+        testkit::signal(holder.id().expect("it runs"), signal);
         let status = tokio::time::timeout(SOON, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(3), "SIG{signal}");
@@ -37,7 +36,7 @@ async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
     for (signal, code) in [("HUP", 129), ("INT", 130), ("TERM", 143)] {
         let mut waiter = shell.command_by(HEARING, &["lock", "gate", "--", "true"]).spawn().expect("it runs");
         eventually(SOON, "a waiter", async || (waiters().await == Some(1)).then_some(())).await;
-        send(signal, &waiter).await;
+        testkit::signal(waiter.id().expect("it runs"), signal);
         let status = tokio::time::timeout(SOON, waiter.wait()).await;
         assert_eq!(status.expect("in time").expect("it ends").code(), Some(code));
         assert_eq!(waiters().await, Some(0));
@@ -58,10 +57,4 @@ async fn a_signal_that_was_ignored_before_is_ignored_by_lockctl_and_by_the_comma
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(5), "SIG{signal}");
     }
-}
-
-async fn send(signal: &str, to: &Child) {
-    let pid = to.id().expect("it runs").to_string();
-    let sent = Command::new("kill").args([&format!("-{signal}"), &pid]).status().await;
-    assert!(sent.expect("kill runs").success());
 }

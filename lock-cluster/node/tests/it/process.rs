@@ -1,20 +1,18 @@
 //! The `lock-node` program: killed, terminated, asked for help.
 
 use std::path::Path;
-use std::process::Command as StdCommand;
 use std::time::Duration;
 
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
 use testkit::{Program, eventually, lock_members};
-use tokio::process::Command;
 
 use crate::cluster::{SOON, TTL, WAIT_MAX, founder_flags};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-node");
 
 fn start(members: &[Member], at: usize, dirs: &Path) -> Program {
-    let mut command = Command::new(PROGRAM);
+    let mut command = testkit::command(PROGRAM);
     command.args(founder_flags(members, at, dirs));
     Program::spawn(&format!("lock-node-{}", members[at].id), command).expect("it starts")
 }
@@ -115,7 +113,7 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
 #[test]
 fn the_contracts_flags_are_there_and_mistakes_are_one_clear_sentence() {
     let run = |args: &[&str]| {
-        let output = StdCommand::new(PROGRAM).args(args).output().expect("it runs");
+        let output = testkit::blocking_command(PROGRAM).args(args).output().expect("it runs");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (output.status.success(), text(&output.stdout), text(&output.stderr))
     };
@@ -133,8 +131,8 @@ fn a_failed_start_names_the_flag_of_a_taken_port_and_the_common_variables_in_use
     let (taken, dir) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
     let addr = taken.local_addr().unwrap().to_string();
     for (flag, other) in [("--client-addr", "--peer-addr"), ("--peer-addr", "--client-addr")] {
-        let mut node = StdCommand::new(PROGRAM);
-        node.args([flag, &addr, other, "127.0.0.1:0"]).current_dir(&dir).env_clear();
+        let mut node = testkit::blocking_command(PROGRAM);
+        node.args([flag, &addr, other, "127.0.0.1:0"]).current_dir(&dir);
         let output = node.env("LOCK_NODE_ID", "1").env("ALLOWED_HOSTS", "django.example").output().unwrap();
         let log = String::from_utf8(output.stderr).unwrap();
         assert!(log.contains(&format!("another port with {flag}")), "{log}");

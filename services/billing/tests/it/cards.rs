@@ -1,5 +1,7 @@
 //! Every card under every strategy that needs no cluster, and the two ways to make keys.
 
+use std::time::Duration;
+
 use testkit::TestDb;
 
 use crate::support::{Ask, ONCE, Totals, World};
@@ -61,7 +63,8 @@ testkit::for_each_engine! {
     }
 
     async fn a_lost_reply_with_fresh_keys_charges_twice_whatever_the_guard(db: TestDb) {
-        let world = World::start(&db).await;
+        // A call that times out on a busy machine would charge a third time.
+        let world = World::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
             let headers =

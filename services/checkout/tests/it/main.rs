@@ -8,7 +8,6 @@
 mod bad_input;
 mod buying;
 mod cancelling;
-mod crash;
 mod real;
 mod recovery;
 mod repeating;

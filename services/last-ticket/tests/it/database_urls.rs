@@ -5,7 +5,6 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use testkit::Program;
-use tokio::process::Command;
 
 use crate::support::program::{self, READY_WITHIN};
 use crate::support::{Door, free_ports};
@@ -58,7 +57,7 @@ async fn an_empty_variable_counts_as_not_set() {
     run_in(dir.path(), OsStr::new("shop"), &names.map(|name| (name, "")), async |_| ()).await;
     assert!(DATABASES.iter().all(|file| dir.path().join("shop").join(file).exists()));
 
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["gateway", "--listen", "127.0.0.1:0"]).env("DATABASE_URL", "").current_dir(&dir);
     Program::spawn("gateway", command).unwrap().ready(READY_WITHIN).await;
     assert!(dir.path().join("data/gateway.db").exists());

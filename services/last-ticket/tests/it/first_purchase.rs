@@ -13,7 +13,7 @@ const TOKEN: &str = "what-the-presenter-knows";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_line_buys_the_last_ticket_after_each_start() {
-    if !can_paste().await {
+    if !can_paste() {
         return;
     }
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
@@ -57,7 +57,7 @@ async fn many_first_buyers_create_the_example_event_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_about_a_request_shows_one_that_works() {
-    if !can_paste().await {
+    if !can_paste() {
         return;
     }
     let shop = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;

@@ -29,7 +29,7 @@ async fn an_instance_is_found_announces_its_stop_and_is_replaced() {
     let ask = async |path| send(door.request_on(ports.gateway, Method::GET, path)).await;
     assert_eq!(ask("/readyz").await.is(200).header("connection"), None);
 
-    Command::new("kill").arg(first.pid().unwrap().to_string()).status().await.unwrap();
+    testkit::signal(first.pid().unwrap(), "TERM");
     wait_for_gateways(&door, json!([["gateway-abc", "unready"]])).await;
     let is_stopping = async || (ask("/instance").await.body["stopping"] == true).then_some(());
     eventually(READY_WITHIN, "the instance announces its stop", is_stopping).await;
@@ -82,7 +82,7 @@ fn gateway(name: &str, ports: &Ports, dir: &Path) -> Command {
 }
 
 fn service(name: &str, port: u16) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args([name, "--listen", &format!("127.0.0.1:{port}")]).env("RUST_LOG", "warn").kill_on_drop(true);
     command
 }

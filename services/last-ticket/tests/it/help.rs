@@ -9,8 +9,8 @@ const FLAGS_OF_HEADING_MAX: usize = 12;
 
 fn command(line: &str) -> Command {
     let mut words = line.split(' ');
-    let mut command = Command::new(testkit::binary(words.next().unwrap()));
-    command.args(words).env_clear().env("COLUMNS", COLUMNS.to_string());
+    let mut command = testkit::blocking_command(testkit::binary(words.next().unwrap()));
+    command.args(words).env("COLUMNS", COLUMNS.to_string());
     command
 }
 

@@ -13,6 +13,7 @@
 //! | [`switchover`] | PostgreSQL's standby is promoted during a sale |
 //! | [`database_urls`] | empty variables, and data folders with unusual names |
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
+//! | [`killed_checkout`] | checkout is killed after each step of a purchase |
 //! | [`failed_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
 //! | [`processes`] | services as separate programs, with embedded members |
 //! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
@@ -54,6 +55,7 @@ mod failed_instance;
 mod first_purchase;
 mod found_by_dns;
 mod help;
+mod killed_checkout;
 mod labs;
 mod last_ticket;
 mod lifecycle;

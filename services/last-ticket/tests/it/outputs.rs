@@ -18,7 +18,7 @@ const PROGRAMS: [&str; 4] = ["last-ticket", "loadtest", "lockctl", "lock-node"];
 /// Starts a program, which is the first of the words.
 fn start(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
     let mut words = words.split(' ');
-    spawn(Command::new(binary(words.next().unwrap())).args(words), stdout, stderr)
+    spawn(testkit::command(binary(words.next().unwrap())).args(words), stdout, stderr)
 }
 
 fn spawn(command: &mut Command, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
@@ -80,7 +80,7 @@ async fn a_single_server_needs_no_output() {
             ("last-ticket", format!("gateway --listen {gateway}"), gateway),
         ];
         futures::future::join_all(servers.map(async |(program, words, addr)| {
-            let mut command = Command::new(binary(program));
+            let mut command = testkit::command(binary(program));
             command.args(words.split(' ')).current_dir(&dir);
             let server = spawn(&mut command, output.try_clone().unwrap(), output.try_clone().unwrap());
             wait_ready(READY_WITHIN, &format!("http://{addr}")).await;

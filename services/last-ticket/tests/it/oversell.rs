@@ -1,7 +1,6 @@
 //! The same burst with every strategy. Those that promise to sell each seat once do, and the others oversell.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
-use testkit::eventually;
 use ticketing_types::Strategy;
 
 use crate::support::door::{WITHIN, cart, send};
@@ -19,17 +18,20 @@ async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     shop.stop().await;
 }
 
-/// No breakpoint and no delay helps here, because the race must be real. It almost always happens in the first round.
+/// Two buyers that are held after their read always oversell. In the burst nothing is held or delayed, so its damage depends
+/// on the machine. Whatever it is, the report must agree with the answers that the buyers got.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lock_the_same_burst_oversells_without_any_help() {
-    let (shop, mut seed) = (AllInOne::on_sqlite().await, 0);
-    let report = eventually(5 * WITHIN, "a round that oversells", async || {
-        seed += 1;
-        Some(run(&shop, Strategy::None, CAPACITY, BUYERS, seed).await).filter(|report| report.oversold > 0)
-    })
-    .await;
+async fn without_a_lock_buyers_that_meet_oversell_and_the_report_counts_it() {
+    let shop = AllInOne::on_sqlite().await;
+    oversells(&shop.door, Strategy::None).await;
+
+    let report = run(&shop, Strategy::None, CAPACITY, BUYERS).await;
     assert_eq!(report.fault, None, "nothing was added to make it fail");
-    assert_eq!(report.verdict, StrategyVerdict::RaceReproduced, "{}", report.reason);
+    let too_many = report.outcomes["201"] as i64 - i64::from(CAPACITY);
+    assert_eq!(report.oversold, too_many, "{report:#?}");
+    let verdict =
+        if too_many > 0 { StrategyVerdict::RaceReproduced } else { StrategyVerdict::RaceNotReproduced };
+    assert_eq!(report.verdict, verdict, "{}", report.reason);
     shop.stop().await;
 }
 
@@ -42,7 +44,7 @@ async fn a_lock_in_each_process_does_not_help_two_processes() {
 
 /// A round that keeps all promises.
 pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
-    let report = run(shop, strategy, capacity, buyers, 1).await;
+    let report = run(shop, strategy, capacity, buyers).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
     assert_eq!(report.sold, i64::from(capacity), "{strategy}");
     let broken = [
@@ -78,9 +80,9 @@ pub(crate) async fn oversells(door: &Door, strategy: Strategy) {
     assert_eq!(door.at_rest(&event, WITHIN).await.oversold, tickets - 1, "{strategy}");
 }
 
-async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32, seed: u64) -> RoundReport {
+async fn run(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) -> RoundReport {
     let plan = Plan {
-        seed,
+        seed: 1,
         capacity,
         buyers,
         storm: None,

@@ -4,7 +4,6 @@ use std::process::Stdio;
 
 use futures::future::join_all;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::support::AllInOne;
@@ -17,7 +16,7 @@ const TOKEN: &str = "the-lasting-token";
 async fn the_printed_link_gives_the_token_to_one_request() {
     let shop = AllInOne::on_sqlite().await;
     let (ports, listen) = (shop.door.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/"]);
     for (flag, ports) in [
         ("--checkout-urls", &ports.checkout[..]),

@@ -32,7 +32,7 @@ async fn a_service_has_as_many_worker_threads_as_it_was_given() {
     let mut counts = Vec::new();
     for threads in ["1", "40"] {
         let dir = tempfile::tempdir().unwrap();
-        let mut command = tokio::process::Command::new(testkit::binary("last-ticket"));
+        let mut command = testkit::command(testkit::binary("last-ticket"));
         command.args(["gateway", "--listen", "127.0.0.1:0"]).env("WORKER_THREADS", threads).current_dir(&dir);
         let mut gateway = testkit::Program::spawn("gateway", command).unwrap();
         gateway.ready(READY_WITHIN).await;

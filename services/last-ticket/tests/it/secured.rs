@@ -2,7 +2,6 @@
 
 use serde_json::json;
 use testkit::{LockServer, Program};
-use tokio::process::Command;
 
 use crate::support::door::send;
 use crate::support::program::{READY_WITHIN, command};
@@ -38,9 +37,10 @@ async fn redis_is_reached_over_tls() {
         format!("--tls-port {port} --tls-key-file {key} --tls-cert-file {certificate} --tls-auth-clients no");
     let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=redis -addext subjectAltName=IP:127.0.0.1 \
         -addext basicConstraints=critical,CA:FALSE -keyout key -out certificate";
-    let made = Command::new("openssl").args(request.split(' ')).current_dir(dir.path()).output().await;
+    let Some(openssl) = testkit::Tool::OPENSSL.find() else { return };
+    let made = testkit::command(openssl).args(request.split(' ')).current_dir(dir.path()).output().await;
     let Some(_redis) = LockServer::start_with("redis", &flags).await else { return };
-    assert!(made.expect("this test needs openssl").status.success());
+    assert!(made.unwrap().status.success());
     sells_with(
         "redis",
         &[("REDIS_URL", &format!("rediss://127.0.0.1:{port}")), ("SSL_CERT_FILE", &certificate)],
@@ -55,7 +55,7 @@ async fn neither_help_nor_an_error_shows_the_password_of_a_url() {
         [("DATABASE_URL", "postgres"), ("REDIS_URL", "redis"), ("ETCD_URLS", "http"), ("CONSUL_URL", "http")]
     {
         for args in [&["--help"][..], &["inventory", "--help"], &["inventory", "--listen", "127.0.0.1:0"]] {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+            let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
             command
                 .args(args)
                 .env(variable, format!("{scheme}://me:hunter2@127.0.0.1:no-port"))

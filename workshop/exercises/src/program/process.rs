@@ -26,6 +26,7 @@ impl Process {
     pub(super) fn start(program: &Program, variables: &[(&str, &str)]) -> io::Result<Self> {
         let (reader, writer) = io::pipe()?;
         let pipe = pipe::Receiver::from_owned_fd(reader.into())?;
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(&program.name);
         command.args(&program.args).envs(variables.iter().copied());
         // A proxy cannot reach the judge, and not every client reads `no_proxy`.

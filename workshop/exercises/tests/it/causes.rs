@@ -110,7 +110,7 @@ fn the_line_ends_of_windows_are_named_where_they_break_a_script() {
     let Some(folder) = Folder::with_python() else { return };
     // Linux cannot start a file that is open for writing, as it could be in a child of another test.
     let create = r"printf '#!/bin/sh\r\nset -e\r\n' >buy && chmod +x buy";
-    Run::of(std::process::Command::new("sh").args(["-c", create]).current_dir(folder.path("."))).shows(0, "");
+    Run::of(testkit::blocking_command("sh").args(["-c", create]).current_dir(folder.path("."))).shows(0, "");
     for command in ["sh buy", "/bin/sh -e buy", "./buy"] {
         folder.run(&format!("1 -- {command}")).shows(3, "buy\" has the line ends of Windows (CRLF)");
     }

@@ -1,7 +1,5 @@
 //! Each starter fails for the reason that its exercise teaches, and each solution passes.
 
-use std::process::Command;
-
 use exercises::Lang;
 use exercises::plan::Part;
 
@@ -65,14 +63,22 @@ fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
     });
 }
 
+/// Returns the variables with which cargo finds the compiler, and does not find the user's settings.
+fn for_cargo(folder: &Folder) -> Vec<(&'static str, std::ffi::OsString)> {
+    let mut variables = testkit::inherited(&["HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN"]);
+    variables.push(("CARGO_HOME", folder.path(".cargo-home").into()));
+    variables
+}
+
 #[thorough::only]
 #[test]
 fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
     let folder = Folder::new();
     folder.run("init --language rust").shows(0, "cargo run -q --bin 01-race");
     let build = |target| {
-        let mut cargo = Command::new(env!("CARGO"));
+        let mut cargo = testkit::blocking_command(env!("CARGO"));
         cargo.args(["build", "--offline", "--target-dir", target]).env("RUSTFLAGS", "-Dwarnings");
+        cargo.envs(for_cargo(&folder));
         // Each program is built once and never debugged.
         cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "0");
         cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
@@ -100,11 +106,11 @@ fn an_older_rust_file_that_replaces_the_program_is_compiled() {
     folder.write("backup", "mod shop; fn main() { std::process::exit(7) }");
     folder.write("01-race.rs", "mod shop; fn main() { std::process::exit(8) }");
     let cargo = [env!("CARGO"), "run", "-q", "--offline", "--target-dir=target", "--bin=01-race"];
-    Run::of(folder.command("1 --").args(cargo)).shows(3, "status 8");
+    Run::of(folder.command("1 --").args(cargo).envs(for_cargo(&folder))).shows(3, "status 8");
     let backup = std::fs::File::open(folder.path("backup")).unwrap();
     backup.set_modified(std::time::UNIX_EPOCH).unwrap();
     std::fs::rename(folder.path("backup"), folder.path("01-race.rs")).unwrap();
-    Run::of(folder.command("1 --").args(cargo)).shows(3, "status 7");
+    Run::of(folder.command("1 --").args(cargo).envs(for_cargo(&folder))).shows(3, "status 7");
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{LazyLock, Mutex};
+use std::sync::Mutex;
 
 use tempfile::TempDir;
+use testkit::Tool;
 
 /// How many of the two languages of the messages a slow test tries.
 pub(crate) const LANGS: usize = if thorough::enabled!() { 2 } else { 1 };
@@ -36,10 +37,7 @@ impl Folder {
 
     /// Has the files that a learner gets for Python. Skips the test if Python is missing.
     pub(crate) fn with_python_starters() -> Option<Self> {
-        if PYTHON.is_none() {
-            testkit::skip("python3; install it with your package manager");
-            return None;
-        }
+        testkit::python()?;
         let folder = Self::new();
         folder.run("init").shows(0, "wrote shop.py");
         Some(folder)
@@ -47,21 +45,14 @@ impl Folder {
 
     /// Has the JavaScript starters, with their comments in this language. Skips the test if Node is missing.
     pub(crate) fn with_node(lang: &str) -> Option<Self> {
-        if Command::new("node").arg("--version").output().is_err() {
-            testkit::skip("node; install Node.js 18 or newer");
-            return None;
-        }
+        Tool::NODE.find()?;
         let folder = Self::new();
         folder.run(&format!("init --language javascript --lang {lang}")).shows(0, "-- node 01-race.mjs");
         Some(folder)
     }
 
     pub(crate) fn with_curl() -> Option<Self> {
-        if Command::new("curl").arg("--version").output().is_err() {
-            testkit::skip("curl; install it with your package manager");
-            return None;
-        }
-        Some(Self::new())
+        Tool::CURL.find().map(|_| Self::new())
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -77,16 +68,11 @@ impl Folder {
     }
 
     pub(crate) fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_exercises"));
-        command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m").env_remove("LAB_LANG");
-        command.env_remove("LC_ALL").env("LC_MESSAGES", "C");
-        // With this variable, Node loads its certificates at each start, which takes most of the time.
-        command.env_remove("NODE_EXTRA_CA_CERTS");
-        // With this one, Python compiles `shop.py` at each start.
-        command.env_remove("PYTHONDONTWRITEBYTECODE");
+        let mut command = testkit::blocking_command(env!("CARGO_BIN_EXE_exercises"));
+        command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m");
         for argument in arguments.split_whitespace() {
             match argument {
-                "python3" => command.args([PYTHON.as_deref().unwrap(), "-S"]),
+                "python3" => command.arg(testkit::python().unwrap()).arg("-S"),
                 _ => command.arg(argument),
             };
         }
@@ -139,16 +125,5 @@ pub(crate) fn for_each_in_parallel<T>(cases: impl Iterator<Item = T> + Send, che
 
 /// Call it only after [`Folder::with_python`].
 pub(crate) fn python() -> Command {
-    Command::new(PYTHON.as_deref().unwrap())
+    testkit::blocking_command(testkit::python().unwrap())
 }
-
-/// The interpreter itself: the wrapper of a version manager would take most of the time. That of a Linux distribution
-/// comes first, because it is optimised and starts faster than one that a version manager has compiled.
-static PYTHON: LazyLock<Option<String>> = LazyLock::new(|| {
-    let code = "import sys; assert sys.version_info >= (3, 8); print(sys.executable)";
-    let of_the_system = cfg!(target_os = "linux").then_some("/usr/bin/python3");
-    of_the_system.into_iter().chain(["python3"]).find_map(|python| {
-        let output = Command::new(python).args(["-c", code]).output().ok()?;
-        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
-    })
-});

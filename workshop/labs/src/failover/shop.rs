@@ -37,6 +37,7 @@ pub(super) struct SeparateShop {
 
 impl SeparateShop {
     pub(super) async fn start(folder: &Path, redis_url: &str, tether: &Tether) -> anyhow::Result<Self> {
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(std::env::current_exe()?);
         command.args(FREE_PORTS.split(' ')).arg("--data-dir").arg(folder.join("shop"));
         command.arg(format!("--session-ttl-ms={}", LOCK_TTL.as_millis()));

@@ -6,7 +6,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -18,16 +18,6 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-/// Where packages put a server that is not in the `PATH`: a folder, and how the name of each version in it begins.
-const PACKAGES: [(&str, &str); 6] = [
-    ("/usr/lib/postgresql", ""),
-    ("/usr", "pgsql-"),
-    ("/opt/homebrew/opt", "postgresql"),
-    ("/usr/local/opt", "postgresql"),
-    ("/home/linuxbrew/.linuxbrew/opt", "postgresql"),
-    ("/Applications/Postgres.app/Contents/Versions", ""),
-];
-
 /// Prints `ready` if the server runs, and closes its output in any case.
 const WATCH: &str = r#"bin=$1 folder=$2
     trap '"$bin/pg_ctl" stop -D "$folder/data" -m immediate >&2; command -p rm -rf "$folder"' EXIT
@@ -37,27 +27,6 @@ const WATCH: &str = r#"bin=$1 folder=$2
     exec >/dev/null
     read -r line"#;
 const WITHIN: Duration = Duration::from_secs(120);
-
-/// Returns the folder with the programs of a server: that of the `PATH`, or else the newest of a package.
-pub(super) fn find() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let packages = PACKAGES.into_iter().flat_map(|(folder, prefix)| versions(Path::new(folder), prefix));
-    std::env::split_paths(&path).chain(packages).find(|bin| has_server(bin))
-}
-
-/// Returns the `bin` of each version, the newest first.
-fn versions(folder: &Path, prefix: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    names.retain(|name| name.starts_with(prefix));
-    names.sort_by_key(|name| name.split(|c: char| !c.is_ascii_digit()).find_map(|it| it.parse::<u32>().ok()));
-    names.iter().rev().map(|name| folder.join(name).join("bin")).collect()
-}
-
-/// A package for clients can have `initdb` without `postgres`.
-fn has_server(bin: &Path) -> bool {
-    bin.is_absolute() && ["initdb", "pg_ctl", "postgres"].iter().all(|program| bin.join(program).is_file())
-}
 
 pub(super) struct OwnServer {
     watcher: Child,
@@ -86,6 +55,7 @@ impl OwnServer {
     fn spawn(bin: &Path) -> anyhow::Result<Self> {
         let private = Permissions::from_mode(0o700);
         let folder = tempfile::Builder::new().prefix("lab-13-").permissions(private).tempdir()?;
+        #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", WATCH, "sh"]).arg(bin).arg(folder.path()).current_dir("/");
         // Variables such as PGDATA belong to the user's own server.
@@ -116,26 +86,7 @@ impl OwnServer {
 }
 
 fn id(flag: &str, user: &str) -> Option<u32> {
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
     let output = std::process::Command::new("/usr/bin/id").args([flag, user]).output().ok()?;
     String::from_utf8_lossy(&output.stdout).trim().parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_newest_package_with_a_whole_server_is_chosen() {
-        let folder = tempfile::tempdir().unwrap();
-        let all = ["initdb", "pg_ctl", "postgres"];
-        for (name, programs) in
-            [("postgresql@9.6", 3), ("postgresql@17", 3), ("postgresql@18", 2), ("x@20", 3)]
-        {
-            let bin = folder.path().join(name).join("bin");
-            fs::create_dir_all(&bin).unwrap();
-            all[..programs].iter().for_each(|program| fs::write(bin.join(program), "").unwrap());
-        }
-        let found = versions(folder.path(), "postgresql").into_iter().find(|bin| has_server(bin));
-        assert_eq!(found, Some(folder.path().join("postgresql@17/bin")));
-    }
 }

@@ -27,7 +27,7 @@ use lock_node::Member;
 use serde_json::json;
 use tempfile::TempDir;
 use testkit::{eventually, lock_members};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 
 use crate::cluster::{SOON, founder_flags};
 
@@ -54,7 +54,7 @@ impl Cluster {
         let mut cluster =
             Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
         for at in 0..cluster.members.len() {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_lock-node"));
+            let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-node"));
             command.args(founder_flags(&cluster.members, at, cluster.dir())).arg("--enable-faults");
             command.env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN).envs(environment(at));
             let log = File::create(cluster.log(at)).unwrap();
@@ -94,18 +94,17 @@ impl Cluster {
     /// Freezes a node with SIGSTOP. Its connections stay open.
     fn freeze(&self, at: usize) {
         self.frozen[at].store(true, Ordering::Relaxed);
-        self.signal(at, "-STOP");
+        self.signal(at, "STOP");
     }
 
     /// Continues a frozen node.
     fn thaw(&self, at: usize) {
-        self.signal(at, "-CONT");
+        self.signal(at, "CONT");
         self.frozen[at].store(false, Ordering::Relaxed);
     }
 
     fn signal(&self, at: usize, signal: &str) {
-        let id = self.nodes[at].id().expect("the node runs").to_string();
-        assert!(std::process::Command::new("kill").args([signal, &id]).status().unwrap().success());
+        testkit::signal(self.nodes[at].id().expect("the node runs"), signal);
     }
 
     /// Returns the status of a node, or `None` if it is frozen or does not answer.

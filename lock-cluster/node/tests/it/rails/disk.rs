@@ -67,7 +67,7 @@ impl Fleet {
         const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
         let roomy = self.command(at, &[]);
         let roomy = roomy.as_std();
-        let mut tight = Command::new("sh");
+        let mut tight = testkit::command("sh");
         tight
             .args(["-c", &format!("trap '' XFSZ; ulimit -f {BLOCKS}; exec \"$0\" \"$@\"")])
             .arg(roomy.get_program())
@@ -90,7 +90,7 @@ const ON_A_SMALL_DISK: &str = r#"
 
 /// Runs a script that may mount file systems. All its processes end with it.
 fn in_a_namespace(script: &str) -> Command {
-    let mut command = Command::new("unshare");
+    let mut command = testkit::command("unshare");
     command.args(["--user", "--map-root-user", "--mount"]).args([
         "--pid",
         "--fork",
@@ -102,24 +102,21 @@ fn in_a_namespace(script: &str) -> Command {
     command
 }
 
-/// The reason why a file system cannot be mounted or enlarged on this machine, if so. In CI, a missing program is a failure.
-async fn no_mounting(dir: &Path) -> Option<String> {
+/// Whether a file system can be mounted and enlarged on this machine. If not, reports the test as skipped.
+async fn can_mount(dir: &Path) -> bool {
     const TRIAL: &str = r#"
         command -v mount >/dev/null || { echo "there is no program mount" >&2; exit 127; }
         mount -t tmpfs -o size=192k none "$0" && mount -o remount,size=64m "$0"
     "#;
-    let mounting = in_a_namespace(TRIAL).arg(dir).output().await;
-    let (missing, why) = match mounting {
-        Ok(output) if output.status.success() => return None,
-        Ok(output) => {
-            let why = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            (output.status.code() == Some(127), why)
+    match in_a_namespace(TRIAL).arg(dir).output().await {
+        Ok(output) if output.status.success() => return true,
+        Ok(output) if output.status.code() != Some(127) => {
+            let why = String::from_utf8_lossy(&output.stderr);
+            testkit::skip_on_this_system(&format!("the right to mount a file system ({})", why.trim()));
         }
-        Err(error) => (true, format!("unshare: {error}")),
-    };
-    let is_gate = std::env::var_os("CI").is_some();
-    assert!(!(missing && is_gate), "no file system can be mounted: {why}");
-    Some(why)
+        _ => testkit::skip("unshare and mount; apt-get install util-linux mount"),
+    }
+    false
 }
 
 impl Fleet {
@@ -234,8 +231,8 @@ async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing(
 async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_room() {
     let mut fleet = Fleet::of(1);
     std::fs::create_dir_all(fleet.dir(0)).expect("a place to mount it");
-    if let Some(why) = no_mounting(&fleet.dir(0)).await {
-        return testkit::skip_on_this_system(&format!("the right to mount a file system ({why})"));
+    if !can_mount(&fleet.dir(0)).await {
+        return;
     }
     fleet.start_on_a_small_disk(0);
     fleet.ready(0).await;

@@ -86,9 +86,9 @@ impl Fleet {
     fn command(&self, at: usize, flags: &[String]) -> Command {
         let program = env!("CARGO_BIN_EXE_lock-node");
         let mut command = match self.open_files_max {
-            None => Command::new(program),
+            None => testkit::command(program),
             Some(files) => {
-                let mut shell = Command::new("sh");
+                let mut shell = testkit::command("sh");
                 shell.args(["-c", &format!("ulimit -n {files}; exec \"$0\" \"$@\""), program]);
                 shell
             }

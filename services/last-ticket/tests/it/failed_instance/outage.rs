@@ -61,7 +61,7 @@ impl Outage {
         match self {
             Self::Freeze(_) => freeze(programs, name).await,
             Self::Kill(_) => programs.kill(name).await,
-            Self::Restart(_) => programs.terminate(name).await,
+            Self::Restart(_) => _ = programs.terminate(name).await,
         }
         name
     }

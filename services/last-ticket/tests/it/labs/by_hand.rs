@@ -35,14 +35,8 @@ const BLOCKS: &[(usize, &[&str])] = &[
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_block_works_with_the_tokens_and_stops_at_the_refusal_without_them() {
-    if Command::new("bash")
-        .args(["-c", "curl --fail-with-body --version"])
-        .output()
-        .await
-        .ok()
-        .is_none_or(|run| !run.status.success())
-    {
-        return testkit::skip("bash and curl 7.76 or newer: apt install curl");
+    if !crate::support::started::can_paste() {
+        return;
     }
     let (shop, url) = guarded_shop().await;
     // `isolation.rs` runs the block of lab 13.
@@ -73,8 +67,8 @@ pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
     let script = String::from_utf8(lab(&[&number.to_string(), "--commands"]).stdout).unwrap();
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
     let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
-    let mut bash = Command::new("bash");
-    bash.args(["-c", &script]).env_clear().env("LAB_TARGET", url).current_dir(shop.data_dir());
+    let mut bash = testkit::command("bash");
+    bash.args(["-c", &script]).env("LAB_TARGET", url).current_dir(shop.data_dir());
     bash.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
     bash
 }

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use tempfile::{TempDir, tempdir};
@@ -17,14 +17,9 @@ const SOON: Duration = Duration::from_secs(180);
 
 /// Returns a folder for the `PATH`. Its `redis-server` notes its process id in `ids`, and becomes the real one.
 fn watched_redis() -> Option<TempDir> {
-    let found = Command::new("/bin/sh").args(["-c", "command -v redis-server"]).output().unwrap();
-    if !found.status.success() {
-        testkit::skip("redis-server: apt-get install redis-server");
-        return None;
-    }
-    let (folder, real) = (tempdir().unwrap(), String::from_utf8(found.stdout).unwrap());
+    let (folder, real) = (tempdir().unwrap(), testkit::Tool::REDIS.find()?);
     let script = folder.path().join("redis-server");
-    fs::write(&script, format!("#!/bin/sh\necho $$ >>\"${{0%/*}}/ids\"\nexec '{}' \"$@\"\n", real.trim()))
+    fs::write(&script, format!("#!/bin/sh\necho $$ >>\"${{0%/*}}/ids\"\nexec '{}' \"$@\"\n", real.display()))
         .unwrap();
     fs::set_permissions(script, Permissions::from_mode(0o755)).unwrap();
     Some(folder)
@@ -32,13 +27,10 @@ fn watched_redis() -> Option<TempDir> {
 
 async fn servers_end(programs: &TempDir) {
     for id in fs::read_to_string(programs.path().join("ids")).unwrap().lines() {
-        let has_ended = || {
-            // In a container without an init process, an ended orphan stays in the list of processes.
-            let is_zombie =
-                fs::read_to_string(format!("/proc/{id}/stat")).is_ok_and(|it| it.contains(") Z "));
-            is_zombie || !Command::new("kill").args(["-0", id]).output().unwrap().status.success()
-        };
-        eventually(SOON, "the end of a Redis server", async || has_ended().then_some(())).await;
+        eventually(SOON, "the end of a Redis server", async || {
+            testkit::has_ended(id.parse().unwrap()).then_some(())
+        })
+        .await;
     }
 }
 
@@ -56,11 +48,7 @@ async fn only_redis_without_its_link_sells_twice_and_the_redis_of_the_user_is_no
         ("REDIS_URL", &redis_url),
         ("NO_FAULTS", "true"), // would break the lab's shop, if it inherited variables
     ];
-    // On a busy machine, the election of the first half can take so long that the lab ends there.
-    let mut runs =
-        (0..3).map(|_| command(&["4", "--no-pause", "--target", &target]).envs(variables).output().unwrap());
-    let run =
-        runs.find(|run| String::from_utf8_lossy(&run.stdout).contains("Second half")).expect("a second half");
+    let run = command(&["4", "--no-pause", "--target", &target]).envs(variables).output().unwrap();
     shop.stop().await;
     assert!(run.status.success(), "{run:?}");
     let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -83,16 +71,7 @@ async fn sigkill_leaves_no_redis_server() {
     lab.env("PATH", programs.path()).env("TMPDIR", temporary.path()).stdout(Stdio::null()).kill_on_drop(true);
     let mut running = lab.spawn().unwrap();
     let servers = || fs::read_to_string(programs.path().join("ids")).unwrap_or_default().lines().count();
-    let both_run = async {
-        while servers() < 2 {
-            // On a busy machine, the first half may miss its effect. The lab then ends before it needs Redis.
-            if running.try_wait().unwrap().is_some() {
-                running = lab.spawn().unwrap();
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(SOON, both_run).await.expect("two Redis servers");
+    eventually(SOON, "two Redis servers", async || (servers() >= 2).then_some(())).await;
     running.kill().await.unwrap();
     servers_end(&programs).await;
 }

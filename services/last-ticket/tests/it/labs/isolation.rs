@@ -25,7 +25,7 @@ const SCHEMAS: &str = "select count(*) from pg_namespace where nspname like 'las
 
 fn lab(flags: &[&str]) -> Command {
     let mut lab = Command::from(super::command(&["13", "--no-pause"]));
-    lab.args(flags).env_remove("LAB_DATABASE_URL").kill_on_drop(true);
+    lab.args(flags).kill_on_drop(true);
     lab
 }
 
@@ -59,14 +59,6 @@ fn open_folder() -> TempDir {
 
 fn files_in(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
-}
-
-fn is_installed() -> bool {
-    let is_installed = files_in("/usr/lib/postgresql").iter().any(|it| it.join("bin/postgres").exists());
-    if !is_installed {
-        testkit::skip("PostgreSQL in /usr/lib/postgresql: apt install postgresql");
-    }
-    is_installed
 }
 
 /// Returns the cells of each row, from all tables of a page that have a column for each isolation level.
@@ -135,7 +127,7 @@ async fn ctrl_c_deletes_the_schema() {
     let schemas = async || number(SCHEMAS, &mut PgConnection::connect(db.url()).await.unwrap()).await;
     eventually(SOON, "the schema", async || (schemas().await == 1).then_some(())).await;
 
-    Command::new("kill").args(["-s", "INT", &lab.id().unwrap().to_string()]).status().await.unwrap();
+    testkit::signal(lab.id().unwrap(), "INT");
     eventually(SOON, "the end of the shop", async || TcpStream::connect(shop).await.err()).await;
     timeout(Duration::from_secs(2), lab.wait()).await.expect_err("the lab stays until it can clean up");
     user.close().await.unwrap();
@@ -146,7 +138,7 @@ async fn ctrl_c_deletes_the_schema() {
 #[thorough::only]
 #[tokio::test]
 async fn an_installed_server_is_used_and_deleted_whatever_the_variables_of_another_project_say() {
-    if !is_installed() {
+    if testkit::Tool::POSTGRES.find().is_none() {
         return;
     }
     let (temporary, mut lab) = (open_folder(), lab(&[]));
@@ -159,7 +151,7 @@ async fn an_installed_server_is_used_and_deleted_whatever_the_variables_of_anoth
 #[thorough::only]
 #[tokio::test]
 async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
-    if !is_installed() {
+    if testkit::Tool::POSTGRES.find().is_none() {
         return;
     }
     let (temporary, mut lab) = (open_folder(), lab(&[]));

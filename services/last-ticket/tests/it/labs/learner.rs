@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::timeout;
 
 pub(super) const SOON: Duration = Duration::from_secs(180);
@@ -22,18 +22,10 @@ const SIZED: &str = "import fcntl, os, struct, sys, termios; \
 ///
 /// That is all that the learner has on the `PATH`. It avoids the slow wrapper of a version manager.
 pub(super) fn folder() -> Option<TempDir> {
-    let python = ["/usr/bin/python3", "python3"].into_iter().find_map(|python| {
-        let run =
-            std::process::Command::new(python).args(["-c", "import sys; print(sys.executable)"]).output();
-        String::from_utf8(run.ok().filter(|run| run.status.success())?.stdout).ok()
-    });
-    let Some(python) = python else {
-        testkit::skip("python3; install it with your package manager");
-        return None;
-    };
+    let python = testkit::python()?;
     let folder = TempDir::new().unwrap();
     std::fs::create_dir(folder.path().join(".bin")).unwrap();
-    std::os::unix::fs::symlink(python.trim(), folder.path().join(".bin/python3")).unwrap();
+    std::os::unix::fs::symlink(python, folder.path().join(".bin/python3")).unwrap();
     Some(folder)
 }
 
@@ -56,10 +48,10 @@ impl Learner {
         variables: &[(&str, &str)],
         flags: &[&str],
     ) -> Self {
-        let mut command = Command::new(folder.join(".bin/python3"));
+        let mut command = testkit::command(folder.join(".bin/python3"));
         command.args(["-c", TERMINAL, "python3", "-c", SIZED, &rows.to_string(), &columns.to_string()]);
         command.args([env!("CARGO_BIN_EXE_last-ticket"), "workshop"]).args(flags);
-        command.current_dir(folder).env_clear().env("PATH", folder.join(".bin"));
+        command.current_dir(folder).env("PATH", folder.join(".bin"));
         command.envs(variables.iter().copied());
         command.envs([("TERM", "xterm"), ("NO_COLOR", "1"), ("EXERCISE_TIMEOUT", "1h")]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);

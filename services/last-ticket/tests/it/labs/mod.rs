@@ -40,9 +40,8 @@ async fn guarded_shop() -> (AllInOne, String) {
 }
 
 fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
-    command.arg0("last-ticket").arg("lab").args(args).envs(TOKENS).env_remove("CARGO_PKG_NAME");
-    command.env_remove("LAB_LANG").env_remove("LC_ALL").env("LC_MESSAGES", "C");
+    let mut command = testkit::blocking_command(env!("CARGO_BIN_EXE_last-ticket"));
+    command.arg0("last-ticket").arg("lab").args(args).envs(TOKENS);
     command
 }
 
@@ -264,7 +263,7 @@ fn a_guess_that_the_lab_does_not_offer_is_refused_before_anything_starts() {
 
 #[test]
 fn a_spanish_locale_gives_spanish_labs() {
-    let list = command(&[]).env_remove("LC_MESSAGES").env("LANG", "es_MX").output().unwrap();
+    let list = command(&[]).env("LANG", "es_MX").output().unwrap();
     assert!(String::from_utf8_lossy(&list.stdout).contains("Sin bloqueo"));
 }
 

@@ -37,8 +37,7 @@ async fn stop_with(signal: &str) -> (Option<i32>, usize) {
     let shop = said.split("http://").nth(1).unwrap().split('/').next().unwrap().to_owned();
     TcpStream::connect(&shop).await.expect("the shop runs");
 
-    let kill = Command::new("kill").args(["-s", signal, &lab.id().unwrap().to_string()]).status();
-    assert!(kill.await.unwrap().success());
+    testkit::signal(lab.id().unwrap(), signal);
     let status = timeout(SOON, lab.wait()).await.expect("the lab ends").unwrap();
     // The programs have inherited the pipe, so it ends with the last of them.
     timeout(SOON, output.read_to_string(&mut said)).await.expect("the programs of the lab end").unwrap();

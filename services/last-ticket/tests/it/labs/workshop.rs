@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use exercises::plan::Part::{self, Exercise, Lab};
 use exercises::plan::{SHORT, WHOLE};
@@ -203,8 +202,8 @@ async fn starts_an_endless_program(folder: &Path) -> Learner {
 
 async fn programs_end(folder: &Path) {
     for pid in read(folder, "pids").split_whitespace() {
-        let runs = || Command::new("kill").args(["-0", pid]).output().unwrap().status.success();
-        eventually(SOON, "the end of the program", async || (!runs()).then_some(())).await;
+        let pid = pid.parse().unwrap();
+        eventually(SOON, "the end of the program", async || testkit::has_ended(pid).then_some(())).await;
     }
 }
 
@@ -248,8 +247,8 @@ fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
 }
 
 fn without_a_terminal(folder: &Path) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
-    let run = command.arg("workshop").env_clear().current_dir(folder).output().unwrap();
+    let mut command = testkit::blocking_command(env!("CARGO_BIN_EXE_last-ticket"));
+    let run = command.arg("workshop").env_remove("PATH").current_dir(folder).output().unwrap();
     assert!(run.status.success(), "{run:?}");
     String::from_utf8(run.stdout).unwrap()
 }

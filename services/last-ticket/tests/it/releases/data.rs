@@ -16,7 +16,6 @@ use sqlx_sqlite::SqliteConnection;
 use tempfile::TempDir;
 use testkit::{TestDb, eventually, wait_ready};
 use ticketing_types::EventId;
-use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::Release;
@@ -106,7 +105,7 @@ pub(super) async fn assert_node_continues(dir: &Path) {
     }
     assert_eq!(next_token().await, 4);
 
-    let mut restore = Command::new(testkit::binary("lockctl"));
+    let mut restore = testkit::command(testkit::binary("lockctl"));
     restore.args(["--url", node.client_url(), "restore"]).arg(dir.join("backup"));
     assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
     assert_eq!(next_token().await, 4 + (1 << 32));

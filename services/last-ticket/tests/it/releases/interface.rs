@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 
 use reqwest::Method;
 use serde_json::Value;
@@ -71,7 +70,7 @@ fn output_of(line: &str) -> String {
     // The image has these names as links.
     let is_link = ["inventory", "billing", "checkout", "card-gateway", "boxoffice"].contains(&program);
     let file = testkit::binary(if is_link { "last-ticket" } else { program });
-    let output = Command::new(file).arg0(program).args(args.split(' ')).output().unwrap();
+    let output = testkit::blocking_command(file).arg0(program).args(args.split(' ')).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 

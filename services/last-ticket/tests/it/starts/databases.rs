@@ -2,7 +2,6 @@
 
 use sqlx_postgres::PgPool;
 use testkit::eventually;
-use tokio::process::Command;
 
 use super::{buy, refusal};
 use crate::support::door::WITHIN;
@@ -26,7 +25,13 @@ async fn a_second_shop_is_refused_until_the_first_one_has_ended() {
     // A copy of a data folder has the same id of its lock cluster.
     first.kill().await;
     assert!(
-        Command::new("cp").args(["-a", "first", "copy"]).current_dir(&dir).status().await.unwrap().success()
+        testkit::command("cp")
+            .args(["-a", "first", "copy"])
+            .current_dir(&dir)
+            .status()
+            .await
+            .unwrap()
+            .success()
     );
     let mut first = program::spawn(command("first", &ports), &ports).await;
 

@@ -7,7 +7,6 @@ use std::path::Path;
 use last_ticket::Ports;
 use lock_node::{Node, NodeConfig};
 use ticketing_types::EventId;
-use tokio::process::Command;
 
 use super::{buy, refusal};
 use crate::support::door::assert_kept;
@@ -15,7 +14,7 @@ use crate::support::program::{self, READY_WITHIN};
 use crate::support::{Door, free_ports};
 
 async fn shell(script: &str, dir: &Path) {
-    let status = Command::new("sh").args(["-ec", script]).current_dir(dir).status().await.unwrap();
+    let status = testkit::command("sh").args(["-ec", script]).current_dir(dir).status().await.unwrap();
     assert!(status.success(), "{script}");
 }
 
@@ -126,7 +125,7 @@ async fn a_database_file_that_cannot_be_written_is_named() {
         let copy = temp.path().join("last-ticket");
         shell(&format!("cp '{}' . && chmod -R a+rwX .", env!("CARGO_BIN_EXE_last-ticket")), temp.path())
             .await;
-        let as_root = std::mem::replace(&mut start, Command::new(copy));
+        let as_root = std::mem::replace(&mut start, testkit::command(copy));
         start.args(as_root.as_std().get_args()).uid(65534).gid(65534);
     }
     shell("chmod 444 inventory.db", &dir).await;

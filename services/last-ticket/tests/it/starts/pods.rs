@@ -42,7 +42,7 @@ impl Pods {
         fs::create_dir_all(self.volume(pod).join("lost+found")).unwrap();
         let id = if pod == 4 { 1 } else { pod };
         let members = self.members.iter().map(|m| format!("{}={},{}", m.id, m.peer_addr, m.client_addr));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+        let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
         command
             .args(["inventory", "--listen", "127.0.0.1:0", "--bootstrap"])
             .env("DATABASE_URL", self.db.url())
@@ -65,7 +65,7 @@ impl Pods {
 
     async fn lockctl(&self, line: &str) -> String {
         let urls: Vec<_> = self.members.iter().map(|member| member.client_url()).collect();
-        let mut command = Command::new(binary("lockctl"));
+        let mut command = testkit::command(binary("lockctl"));
         command.args(line.split(' ')).env("LOCK_URLS", urls.join(",")).env("LOCK_ADMIN_TOKEN", SECRETS[1]);
         // Each command may be repeated, and an election on a busy machine can make that necessary.
         testkit::eventually(READY_WITHIN, line, async || {

@@ -66,7 +66,7 @@ impl Shop {
 }
 
 fn command(dir: &Path, port: u16) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.arg("--data-dir").arg(dir).args(["--port", &port.to_string()]).kill_on_drop(true);
     command
 }

@@ -12,7 +12,7 @@ use crate::support::program::{self, READY_WITHIN};
 use crate::support::{AllInOne, Door, free_ports};
 
 fn inventory(dir: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["inventory", "--listen", "127.0.0.1:0"]).env("LOCK_URLS", "").current_dir(dir);
     command
 }
@@ -108,7 +108,7 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     let mut command = inventory(dir.path());
     command.args(["--strategy", "atomic"]);
     let mut inventory = Program::spawn("inventory", command).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["checkout", "--listen", "127.0.0.1:0", "--strategy", "row"]).current_dir(&dir);
     let url = inventory.ready(READY_WITHIN).await;
     command.args(["--inventory-urls", &url, "--billing-urls", &url]);

@@ -27,7 +27,7 @@ fn service_links() -> Vec<(String, &'static str)> {
 
 fn command(line: &str) -> Command {
     let mut words = line.split(' ');
-    let mut command = Command::new(binary(words.next().unwrap()));
+    let mut command = testkit::command(binary(words.next().unwrap()));
     command.args(words).envs(service_links());
     command
 }

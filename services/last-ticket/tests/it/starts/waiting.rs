@@ -12,8 +12,8 @@ use super::refusal;
 use crate::support::door::WITHIN;
 
 fn command(service: &str, url: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
-    command.args([service, "--listen", "127.0.0.1:0"]).env("DATABASE_URL", url).env_remove("RUST_LOG");
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
+    command.args([service, "--listen", "127.0.0.1:0"]).env("DATABASE_URL", url);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command
 }
@@ -72,7 +72,7 @@ async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
         let url = format!("postgres://me:QZX@{host}/shop");
         let (mut child, line) = waiting(service, &url).await;
         assert!(line.contains(host) && line.contains("120s") && !line.contains("QZX"), "{line}");
-        Command::new("kill").arg(child.id().unwrap().to_string()).status().await.unwrap();
+        testkit::signal(child.id().unwrap(), "TERM");
         assert!(timeout(WITHIN, child.wait()).await.unwrap().unwrap().success());
 
         let why = refusal(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;

@@ -6,6 +6,7 @@ use last_ticket::{Shop, ShopConfig};
 use service_kit::Secret;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
+use tracing_subscriber::{filter::Targets, prelude::*};
 
 use super::{Door, free_ports};
 
@@ -32,7 +33,7 @@ impl AllInOne {
         Self::start(Some(db), |_| {}).await
     }
 
-    /// Returns `None` if there is no PostgreSQL. With `CI` set, the test then fails.
+    /// Returns `None` if there is no PostgreSQL.
     pub(crate) async fn on_postgres() -> Option<Self> {
         Some(Self::in_database(testkit::postgres().await?).await)
     }
@@ -45,10 +46,10 @@ impl AllInOne {
     /// A shop in this database, with other settings.
     pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         // A burst logs too much to read, unless it is asked for.
-        if std::env::var_os("RUST_LOG").is_some() {
-            let format = service_kit::LogFormat::Human;
-            let args = service_kit::TelemetryArgs { log_format: format, ..service_kit::args::defaults() };
-            service_kit::telemetry::init(&args);
+        if let Ok(filter) = std::env::var(super::LOG_VARIABLE) {
+            let filter: Targets = filter.parse().expect("a filter such as `info,openraft=warn`");
+            let _ =
+                tracing_subscriber::registry().with(filter).with(tracing_subscriber::fmt::layer()).try_init();
         }
         service_kit::limits::raise_nofile();
         let dir = tempfile::tempdir().unwrap();

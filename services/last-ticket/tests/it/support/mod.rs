@@ -29,3 +29,10 @@ use last_ticket::Ports;
 pub(crate) fn free_ports() -> Ports {
     Ports::deal(testkit::free_ports(Ports::COUNT))
 }
+
+/// Chooses what the shops of the tests log, in the form of `RUST_LOG`.
+const LOG_VARIABLE: &str = "LAST_TICKET_TEST_LOG";
+
+fn log_filter() -> String {
+    std::env::var(LOG_VARIABLE).unwrap_or("warn,openraft=error".to_owned())
+}

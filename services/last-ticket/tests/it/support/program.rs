@@ -12,7 +12,7 @@ pub(crate) const READY_WITHIN: Duration = Duration::from_secs(60);
 
 /// The command line of a shop in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_last-ticket"));
+    let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.arg("--data-dir").arg(data_dir).args(["--port", &ports.front_door.to_string()]);
     for (flag, ports) in [
         ("--checkout-ports", &ports.checkout[..]),
@@ -25,7 +25,7 @@ pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
         let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
         command.args([flag, &ports.join(",")]);
     }
-    command.env("RUST_LOG", std::env::var("RUST_LOG").unwrap_or("warn,openraft=error".to_owned()));
+    command.env("RUST_LOG", super::log_filter());
     command
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn start(data_dir: &Path, ports: &Ports) -> Program {
 /// Starts it with files that cannot grow beyond 1 MiB. Further writes fail, as on a full disk.
 pub(crate) async fn start_without_room(data_dir: &Path, ports: &Ports) -> Program {
     let roomy = command(data_dir, ports);
-    let mut tight = Command::new("sh");
+    let mut tight = testkit::command("sh");
     tight.args(["-c", "trap '' XFSZ; ulimit -f 2048; exec \"$0\" \"$@\""]);
     tight.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("RUST_LOG", "off");
     spawn(tight, ports).await

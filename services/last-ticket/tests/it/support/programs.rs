@@ -9,7 +9,7 @@ use testkit::{Program, TestDb, wait_ready};
 use tokio::process::Command;
 
 use super::program::READY_WITHIN;
-use super::{Door, free_ports};
+use super::{Door, free_ports, log_filter};
 
 /// A service or `lock-node`, and the number of its instance.
 pub(crate) type Name = (&'static str, usize);
@@ -54,8 +54,8 @@ pub(crate) struct Programs {
     running: BTreeMap<Name, Program>,
     /// Without one, the databases are files in `dir`.
     db: Option<TestDb>,
-    /// More environment variables for each program.
-    variables: &'static [(&'static str, &'static str)],
+    /// More environment variables for each program that is started from now on.
+    pub(crate) variables: &'static [(&'static str, &'static str)],
     dir: tempfile::TempDir,
 }
 
@@ -102,8 +102,13 @@ impl Programs {
     }
 
     /// Sends SIGTERM, and waits for the end.
-    pub(crate) async fn terminate(&mut self, name: Name) {
-        self.running.remove(&name).expect("it runs").terminate(READY_WITHIN).await;
+    pub(crate) async fn terminate(&mut self, name: Name) -> ExitStatus {
+        self.running.remove(&name).expect("it runs").terminate(READY_WITHIN).await
+    }
+
+    /// Waits until one ends by itself.
+    pub(crate) async fn end_of(&mut self, name: Name) -> ExitStatus {
+        self.running.remove(&name).expect("it runs").wait(READY_WITHIN).await
     }
 
     /// Starts a host again without the data of its member, and waits for its end.
@@ -130,7 +135,7 @@ impl Programs {
         if service == "lock-node" {
             return lock_node(ports, dir, instance);
         }
-        let mut command = Command::new(testkit::binary("last-ticket"));
+        let mut command = testkit::command(testkit::binary("last-ticket"));
         command.args([service, "--instance", &format!("{service}-{instance}")]);
         let inventories = match self.wiring {
             Wiring::Any | Wiring::Embedded => urls(&ports.inventory),
@@ -183,7 +188,7 @@ impl Programs {
 }
 
 fn lock_node(ports: &Ports, dir: &Path, id: usize) -> Command {
-    let mut command = Command::new(testkit::binary("lock-node"));
+    let mut command = testkit::command(testkit::binary("lock-node"));
     add_member(command.args(["--enable-faults", "--id"]), ports, dir, id).env("RUST_LOG", log_filter());
     command
 }
@@ -193,10 +198,6 @@ fn add_member<'a>(command: &'a mut Command, ports: &Ports, dir: &Path, id: usize
     command.args([&id.to_string(), "--bootstrap"]).args(members(ports));
     command.arg("--data-dir").arg(dir.join(format!("lock-node-{id}")));
     command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test")
-}
-
-fn log_filter() -> String {
-    std::env::var("RUST_LOG").unwrap_or("warn,openraft=error".to_owned())
 }
 
 fn members(ports: &Ports) -> Vec<String> {

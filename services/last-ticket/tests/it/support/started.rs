@@ -53,18 +53,13 @@ impl Started {
 }
 
 /// Whether [`paste`] can work. If it cannot, the test is reported as skipped.
-pub(crate) async fn can_paste() -> bool {
-    let run = Command::new("bash").args(["-c", "curl --version"]).output().await;
-    let works = run.is_ok_and(|run| run.status.success());
-    if !works {
-        testkit::skip("bash and curl; install them with your package manager");
-    }
-    works
+pub(crate) fn can_paste() -> bool {
+    [testkit::Tool::BASH, testkit::Tool::CURL].iter().all(|tool| tool.find().is_some())
 }
 
 /// Runs a curl command in bash. Returns the status and the body of the answer.
 pub(crate) async fn paste(command: &str, presenter_token: &str) -> (u16, Value) {
-    let mut bash = Command::new("bash");
+    let mut bash = testkit::command("bash");
     bash.args(["-c", &format!("{command} --noproxy '*' --max-time 60 --write-out '%{{http_code}}'")]);
     let run = bash.env("PRESENTER_TOKEN", presenter_token).output().await.unwrap();
     assert!(run.status.success(), "{command}: {run:?}");

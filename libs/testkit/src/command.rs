@@ -1,0 +1,45 @@
+//! The only way in which a test starts a program. `clippy.toml` forbids the others.
+//!
+//! A developer's shell often has variables such as `DATABASE_URL` or `REDIS_URL` for another project. A program that
+//! inherited them would write to that project's servers. So a program gets only the variables that its test names, and two
+//! that describe the machine.
+
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+
+/// Where programs are installed, and where they may put temporary files.
+const OF_THE_MACHINE: [&str; 2] = ["PATH", "TMPDIR"];
+
+/// Returns a command whose environment has only `PATH` and `TMPDIR`.
+pub fn command(program: impl AsRef<OsStr>) -> tokio::process::Command {
+    blocking_command(program).into()
+}
+
+/// Like [`command`], for a test that is not async.
+pub fn blocking_command(program: impl AsRef<OsStr>) -> std::process::Command {
+    #[expect(clippy::disallowed_methods, reason = "this is its replacement")]
+    let mut command = std::process::Command::new(program);
+    command.env_clear().envs(inherited(&OF_THE_MACHINE));
+    command
+}
+
+/// Returns these variables of the test's own environment, for a tool that needs them to find its files.
+pub fn inherited(names: &[&'static str]) -> Vec<(&'static str, OsString)> {
+    names.iter().filter_map(|&name| Some((name, std::env::var_os(name)?))).collect()
+}
+
+/// Returns the path of a program of this workspace. Only the integration tests of a package with a program can call it.
+///
+/// Cargo tells such a test where the programs of its own package are, and puts all programs into one folder. It promises
+/// nothing about the place of the test itself.
+///
+/// # Panics
+/// If it was not built. A test does not build it, because this could build many crates again with other features.
+pub fn binary(name: &str) -> PathBuf {
+    let own =
+        std::env::vars_os().find(|(variable, _)| variable.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"));
+    let (_, own) = own.expect("cargo names the programs of this package; run the test with `cargo test`");
+    let path = Path::new(&own).with_file_name(name);
+    assert!(path.exists(), "{} is missing: build it first (cargo build --bin {name})", path.display());
+    path
+}

@@ -1,0 +1,83 @@
+//! The results of the real k6, recorded in `recorded.json`, so that a machine without k6 can compare with them.
+//!
+//! The thorough run also starts k6, and checks that it still gives these results. After you have added or changed a case,
+//! install k6 1.2, delete the file, and record all cases again:
+//!
+//! ```sh
+//! UPDATE_K6_RESULTS=1 THOROUGH=1 cargo test --workspace --test it k6::
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{LazyLock, Mutex};
+
+use testkit::Tool;
+use tokio::process::Command;
+
+/// What a run has shown, in lines that do not depend on its speed.
+pub(super) type Facts = BTreeSet<String>;
+
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/k6/recorded.json");
+
+/// The facts of each case, by its description.
+static RESULTS: LazyLock<Mutex<BTreeMap<String, Facts>>> = LazyLock::new(|| {
+    let results = std::fs::read(FILE).map(|json| serde_json::from_slice(&json).unwrap());
+    Mutex::new(results.unwrap_or_default())
+});
+
+/// Checks that our facts are those of k6. `run_k6` gets the command `k6 run`, and returns the facts of the same case.
+pub(super) async fn assert_like_k6(case: &str, ours: &Facts, run_k6: impl AsyncFnOnce(Command) -> Facts) {
+    let case = without_ports(case);
+    let is_update = std::env::var_os("UPDATE_K6_RESULTS").is_some();
+    let mut live = None;
+    if (is_update || thorough::enabled!())
+        && let Some(k6) = Tool::K6.find()
+    {
+        let mut k6 = testkit::command(k6);
+        k6.args(["run", "--address=", "--log-format=raw"]);
+        live = Some(portable(&run_k6(k6).await));
+    }
+    let recorded = {
+        let mut results = RESULTS.lock().unwrap();
+        if is_update {
+            results.insert(case.clone(), live.clone().expect("k6 is installed"));
+            std::fs::write(FILE, serde_json::to_string_pretty(&*results).unwrap() + "\n").unwrap();
+        }
+        results.get(&case).cloned()
+    };
+    let recorded = recorded.unwrap_or_else(|| panic!("{case}\nis not recorded; see {}", file!()));
+    if let Some(live) = live {
+        assert_recorded("the installed k6", &live, &recorded, &case);
+    }
+    assert_recorded("loadtest", &portable(ours), &recorded, &case);
+}
+
+/// Describes a case. A script of the repository is known by its name, and one that a test has written by its code.
+pub(super) fn case(script: &Path, flags: &str, status: i32) -> String {
+    let script = match script.strip_prefix(env!("CARGO_MANIFEST_DIR")) {
+        Ok(name) => name.display().to_string(),
+        Err(_) => std::fs::read_to_string(script).unwrap().replace(super::IMPORTS, ""),
+    };
+    format!("{script} | {flags} | exit {status}").split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn assert_recorded(program: &str, facts: &Facts, recorded: &Facts, case: &str) {
+    let only =
+        |these: &Facts, not| these.difference(not).map(|fact| format!("  {fact}\n")).collect::<String>();
+    let (only_now, only_recorded) = (only(facts, recorded), only(recorded, facts));
+    assert!(facts == recorded, "{case}\nonly {program}:\n{only_now}only the recorded k6:\n{only_recorded}");
+}
+
+fn portable(facts: &Facts) -> Facts {
+    facts.iter().map(|fact| without_ports(fact)).collect()
+}
+
+/// The servers of a test have other ports in each run.
+fn without_ports(text: &str) -> String {
+    const HOST: &str = "127.0.0.1:";
+    let mut parts = text.split(HOST);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| {
+        format!("{text}{HOST}PORT{}", part.trim_start_matches(|c: char| c.is_ascii_digit()))
+    })
+}
