@@ -1,7 +1,8 @@
-"""Checks when .ci/run installs programs. It gets a Python that lacks venv, and an apt-get that only records its calls."""
+"""Checks when .ci/run installs programs, and that it notices a test that connects to a server of the shell."""
 
 import os
 import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
@@ -10,6 +11,8 @@ FAKES = {"python3": "exit 1", "sudo": 'exec "$@"', "apt-get": 'echo "$@" >>"$0.l
 
 
 class Installing(unittest.TestCase):
+    """The script gets a Python that lacks venv, and an apt-get that only records its calls."""
+
     def calls_of_apt(self, *flags, ci):
         with tempfile.TemporaryDirectory() as folder:
             for name, code in FAKES.items():
@@ -31,6 +34,16 @@ class Installing(unittest.TestCase):
     def test_it_installs_in_ci_or_when_asked(self):
         self.assertIn("python3-venv", self.calls_of_apt(ci="true"))
         self.assertIn("python3-venv", self.calls_of_apt("--install", ci=""))
+
+
+class ForeignVariables(unittest.TestCase):
+    def status_of(self, code):
+        command = [Path(__file__).with_name("with-foreign-variables"), sys.executable, "-E", "-c", code]
+        return subprocess.run(command, capture_output=True).returncode
+
+    def test_it_passes_only_if_the_command_passes_without_a_connection(self):
+        connect = "import os, socket; socket.create_connection((os.environ['PGHOST'], int(os.environ['PGPORT'])))"
+        self.assertEqual([self.status_of(code) for code in ["pass", "raise SystemExit(3)", connect]], [0, 1, 1])
 
 
 if __name__ == "__main__":

@@ -53,12 +53,13 @@ jobs:
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stages }}
 
-  # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise. With CI set, a test that lacks a program fails.
+  # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise.
   quick:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     env:
       RUSTUP_TOOLCHAIN: "1.94" # `rust-version` in Cargo.toml
+      LAST_TICKET_NO_SKIPS: "1"
     steps:
       - uses: actions/checkout@v5
         with:
