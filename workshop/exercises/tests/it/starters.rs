@@ -79,6 +79,8 @@ fn rust_starters_fail_the_same_in_20_runs_and_solutions_pass() {
         let mut cargo = testkit::blocking_command(env!("CARGO"));
         cargo.args(["build", "--offline", "--target-dir", target]).env("RUSTFLAGS", "-Dwarnings");
         cargo.envs(for_cargo(&folder));
+        // With these, `.ci/run` lets clippy check the programs.
+        cargo.envs(testkit::inherited(&["CLIPPY_ARGS", "RUSTC_WORKSPACE_WRAPPER"]));
         // Each program is built once and never debugged.
         cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "0");
         cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
