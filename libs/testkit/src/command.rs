@@ -30,7 +30,7 @@ pub fn inherited(names: &[&'static str]) -> Vec<(&'static str, OsString)> {
 
 /// Returns the path of a program of this workspace. Only the integration tests of a package with a program can call it.
 ///
-/// Cargo tells such a test where the programs of its own package are, and puts all programs into one folder. It promises
+/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It promises
 /// nothing about the place of the test itself.
 ///
 /// # Panics
