@@ -36,6 +36,7 @@ x-environment: &environment
   PGPASSFILE: /secrets/pgpass
   LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
   LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, the lock cluster answers only clients that send it
+  SESSION_TTL_MS: ${SESSION_TTL_MS:-5000} # far members need a longer one
   ENABLE_FAULTS: "true" # for the experiments; never enable this in production
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   RUST_LOG: ${RUST_LOG:-}
@@ -48,6 +49,7 @@ x-lock-environment: &lock-environment
   LOCK_NODE_PEER_ADDR: 0.0.0.0:8601
   LOCK_NODE_DATA_DIR: /data
   LOCK_NODE_BOOTSTRAP: "true"
+  LOCK_NODE_MAX_ROUND_TRIP: ${LOCK_NODE_MAX_ROUND_TRIP:-} # between the members; empty means 300ms
   LOCK_NODE_PEER_SECRET_FILE: /secrets/lock-peers
   LOCK_NODE_ADMIN_TOKEN_FILE: /secrets/lock-admin
   LOCK_NODE_CLIENT_TOKEN: *lock-client-token

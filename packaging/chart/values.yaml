@@ -20,6 +20,10 @@ postgres:
   # The image of the bundled server.
   image: postgres:17-trixie
 
+# The longest round trip that you expect between the members of the lock cluster, such as 800ms or 1.5s. At most 2s. Empty means
+# 300ms. A longer one makes the members wait longer before they replace a leader.
+maxRoundTrip: ""
+
 # Variables for all programs of the shop, such as RUST_LOG. `last-ticket inventory --help` lists those of inventory. The chart does
 # not notice a misspelled name. To remove a variable that you have added, upgrade with --reset-values and your other values.
 env:

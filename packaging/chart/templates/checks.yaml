@@ -12,14 +12,21 @@
   {{- end }}
 {{- end }}
 
+{{- with .Values.maxRoundTrip }}
+  {{- $ms := mulf (regexFind "[0-9.]+" .) (hasSuffix "ms" . | ternary 1 1000) }}
+  {{- if or (lt $ms 1.0) (gt $ms 2000.0) }}
+    {{- fail "maxRoundTrip must be from 1ms to 2s." }}
+  {{- end }}
+{{- end }}
+
 {{- $reserved := list
   "INSTANCE" "LISTEN" "ALLOWED_HOSTS" "DATABASE_URL" "PGPASSWORD" "STOP_DELAY_MS" "(INVENTORY|BILLING|CHECKOUT|GATEWAY|LOCK)_URLS?"
-  "EMBED_LOCK_NODE.*" "LOCK_NODE_(MEMBERS|BOOTSTRAP|DATA_DIR|.*_ADDR)" "(LOCK|PRESENTER).*_(TOKEN|SECRET)(_FILE)?" }}
+  "EMBED_LOCK_NODE.*" "LOCK_NODE_(MEMBERS|BOOTSTRAP|DATA_DIR|MAX_ROUND_TRIP|.*_ADDR)" "(LOCK|PRESENTER).*_(TOKEN|SECRET)(_FILE)?" }}
 {{- range $name, $_ := .Values.env }}
   {{- if not (regexMatch "^[A-Z][A-Z0-9_]*$" $name) }}
     {{- fail (printf "env has the name %q. Write it in capitals, such as RUST_LOG." $name) }}
   {{- else if regexMatch (printf "^(%s)$" (join "|" $reserved)) $name }}
-    {{- fail (printf "The chart sets %s itself, so remove it from env. See values.yaml for allowedHosts and postgres." $name) }}
+    {{- fail (printf "The chart sets %s itself, so remove it from env. See values.yaml for allowedHosts, maxRoundTrip and postgres." $name) }}
   {{- end }}
 {{- end }}
 

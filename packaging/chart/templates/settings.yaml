@@ -18,6 +18,9 @@ data:
   LOCK_NODE_PEER_ADDR: 0.0.0.0:8601
   LOCK_NODE_DATA_DIR: /data
   LOCK_NODE_BOOTSTRAP: "true"
+  {{- with .Values.maxRoundTrip }}
+  LOCK_NODE_MAX_ROUND_TRIP: {{ quote . }}
+  {{- end }}
 
   # After SIGTERM, a program keeps serving for this long, while its callers move to other pods. It needs no preStop hook.
   STOP_DELAY_MS: "3000"
