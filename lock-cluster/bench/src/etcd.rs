@@ -1,4 +1,4 @@
-//! The part of etcd's gRPC client that a lock needs: a lease, and etcd's own lock service.
+//! The part of etcd's gRPC client that the benchmark needs: a lease, etcd's own lock service, and the term.
 //!
 //! The messages are written by hand, because generating them needs `protoc`. Only the fields that are used are there:
 //! Protobuf skips unknown fields, and the numbers never change (`rpc.proto` and `v3lock.proto` of etcd 3.5).
@@ -48,8 +48,17 @@ struct UnlockRequest {
 #[derive(Clone, PartialEq, Message)]
 struct UnlockResponse {}
 
-/// A connection with a lease.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Message)]
+struct StatusRequest {}
+
+#[derive(Clone, PartialEq, Message)]
+struct StatusResponse {
+    #[prost(uint64, tag = "6")]
+    raft_term: u64,
+}
+
+/// A connection with a lease. Clones share both.
+#[derive(Clone, Debug)]
 pub(crate) struct EtcdClient {
     channel: Channel,
     lease: i64,
@@ -69,10 +78,24 @@ impl EtcdClient {
         Ok(client)
     }
 
-    /// Acquires a lock and releases it.
-    pub(crate) async fn cycle(&self, name: &str) -> anyhow::Result<()> {
+    /// Returns the Raft term of one member. etcd's metrics do not have it.
+    pub(crate) async fn term_of(url: String) -> anyhow::Result<u64> {
+        let client = Self { channel: Channel::from_shared(url)?.connect().await?, lease: 0 };
+        let status: StatusResponse =
+            client.call("/etcdserverpb.Maintenance/Status", StatusRequest {}).await?;
+        Ok(status.raft_term)
+    }
+
+    /// Acquires a lock, and returns the key that releases it.
+    pub(crate) async fn acquire(&self, name: &str) -> anyhow::Result<Vec<u8>> {
         let request = LockRequest { name: name.into(), lease: self.lease };
         let LockResponse { key } = self.call("/v3lockpb.Lock/Lock", request).await?;
+        Ok(key)
+    }
+
+    /// Acquires a lock and releases it.
+    pub(crate) async fn cycle(&self, name: &str) -> anyhow::Result<()> {
+        let key = self.acquire(name).await?;
         let UnlockResponse {} = self.call("/v3lockpb.Lock/Unlock", UnlockRequest { key }).await?;
         Ok(())
     }

@@ -1,31 +1,45 @@
-//! Clients that acquire and release locks as fast as they can, and the time that it takes to replace a killed leader.
+//! Clients that acquire and release locks, and the time that it takes to replace a killed leader.
+//!
+//! In a *closed* workload, each client begins a cycle when its last one has ended. In an *open* workload, cycles
+//! begin at random times, however slow the cluster is, like the requests of independent buyers.
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use lock_client::{ClientConfig, LockClient};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, interval, sleep, sleep_until, timeout};
 
 use crate::cluster::{Cluster, Kind};
 use crate::etcd::EtcdClient;
 
 /// Longer than any cycle takes, with all waiters and an election.
 const CYCLE_MAX: Duration = Duration::from_secs(30);
-/// etcd's client does not retry by itself: a request may have gone to the killed leader.
-const ETCD_TRY: Duration = Duration::from_millis(250);
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+/// The clients that take turns in an open workload. Each can have many cycles in progress.
+const OPEN_CLIENTS: u32 = 64;
+/// At a distance, it would take minutes to open one session after the other.
+const CONNECTING_MAX: usize = 32;
 
-/// How many clients, and whether they want the same lock or each its own.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Point {
-    pub(crate) clients: u32,
-    pub(crate) same_lock: bool,
+/// A workload, which is one row of the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Point {
+    OwnLocks { clients: u32 },
+    OneLock { clients: u32 },
+    Open { per_s: u32 },
 }
 
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:>4} clients, {:<9}", self.clients, if self.same_lock { "one lock" } else { "own locks" })
+        match self {
+            Self::OwnLocks { clients } => write!(f, "{clients:>4} clients, own locks"),
+            Self::OneLock { clients } => write!(f, "{clients:>4} clients, one lock "),
+            Self::Open { per_s } => write!(f, "{per_s:>4} begin each second "),
+        }
     }
 }
 
@@ -35,8 +49,13 @@ pub(crate) struct Sample {
     pub(crate) cycles_per_s: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    pub(crate) elections: u64,
 }
 
+/// The start and the end of a cycle.
+type Cycle = Range<Instant>;
+
+#[derive(Clone)]
 enum Client {
     LockNode(LockClient),
     Etcd(EtcdClient),
@@ -58,10 +77,107 @@ impl Client {
             Self::Etcd(client) => client.cycle(name).await,
         }
     }
+
+    /// Retries until any lock is granted. Each try has its own lock, so it never waits for an earlier try.
+    async fn next_grant(&self) {
+        let new_name = || format!("next/{}", rand::random::<u64>());
+        match self {
+            Self::LockNode(client) => {
+                while client.acquire(&[new_name()], CYCLE_MAX).await.is_err() {
+                    sleep(RETRY_AFTER).await;
+                }
+            }
+            // etcd's client does not retry by itself, and a request to a killed leader fails only after
+            // seconds. The tries overlap, because a timeout for each would add to etcd's time.
+            Self::Etcd(client) => {
+                let (mut tries, mut ticks) = (JoinSet::new(), interval(RETRY_AFTER));
+                loop {
+                    tokio::select! {
+                        _ = ticks.tick() => {
+                            let (client, name) = (client.clone(), new_name());
+                            tries.spawn(async move { client.acquire(&name).await });
+                        }
+                        Some(tried) = tries.join_next() => if matches!(tried, Ok(Ok(_))) {
+                            return;
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    async fn close(self) {
+        if let Self::LockNode(client) = self {
+            client.close().await;
+        }
+    }
 }
 
 /// Runs the clients of one point for a third of `measured` as warm-up, and then for `measured`.
-pub(crate) async fn run(cluster: &mut Cluster, point: Point, measured: Duration) -> anyhow::Result<Sample> {
+/// The same `seed` gives an open workload the same start times.
+pub(crate) async fn run(
+    cluster: &mut Cluster,
+    point: Point,
+    measured: Duration,
+    seed: u64,
+) -> anyhow::Result<Sample> {
+    let count = match point {
+        Point::OwnLocks { clients } | Point::OneLock { clients } => clients,
+        Point::Open { per_s } => per_s.min(OPEN_CLIENTS),
+    };
+    let (name, first_term) = (cluster.name(), cluster.term().await?);
+    let clients = connect_all(cluster, count).await?;
+    let begin = Instant::now() + measured / 3;
+    let end = begin + measured;
+    let cycles = match point {
+        Point::OwnLocks { .. } => run_closed(&clients, |at| format!("own/{at}"), end).await,
+        Point::OneLock { .. } => run_closed(&clients, |_| "same".to_owned(), end).await,
+        Point::Open { per_s } => run_open(&clients, per_s, seed, end).await,
+    };
+    let mut cycles = cycles.with_context(|| format!("a cycle of {name} failed"))?;
+    let elections = cluster.term().await?.saturating_sub(first_term);
+    clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
+
+    // The times include the cycles that end too late for the rate: these may be the slowest ones.
+    cycles.retain(|cycle| cycle.end >= begin);
+    anyhow::ensure!(!cycles.is_empty(), "{name} completed no cycle in {measured:?}");
+    let mut took_ms: Vec<f64> =
+        cycles.iter().map(|cycle| (cycle.end - cycle.start).as_secs_f64() * 1e3).collect();
+    took_ms.sort_by(f64::total_cmp);
+    Ok(Sample {
+        cycles_per_s: cycles.iter().filter(|cycle| cycle.end < end).count() as f64 / measured.as_secs_f64(),
+        p50_ms: took_ms[took_ms.len() / 2],
+        p99_ms: took_ms[took_ms.len() * 99 / 100],
+        elections,
+    })
+}
+
+/// Returns how long a new client needs to find the leader, open a session and complete a cycle.
+pub(crate) async fn first_cycle(cluster: &mut Cluster) -> anyhow::Result<Duration> {
+    let begun = Instant::now();
+    connect_all(cluster, 1).await?;
+    Ok(begun.elapsed())
+}
+
+/// Kills the leader and returns how long it takes until a client that had a session is granted a lock.
+pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> {
+    // Waits for the member that the last failover has restarted.
+    cluster.leader().await?;
+    let client = Client::connect(cluster.kind(), &cluster.urls()).await?;
+    client.cycle("failover").await?;
+    let leader = cluster.leader().await?;
+    let begun = Instant::now();
+    cluster.kill(leader).await?;
+    timeout(CYCLE_MAX, client.next_grant())
+        .await
+        .context("no lock was granted after the leader was killed")?;
+    let took = begun.elapsed();
+    cluster.restart(leader)?;
+    Ok(took)
+}
+
+/// Returns clients that have a session and a connection to the leader.
+async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Client>> {
     let (kind, leader) = (cluster.kind(), cluster.leader().await?);
     let urls = match kind {
         Kind::LockNode => cluster.urls(),
@@ -69,61 +185,72 @@ pub(crate) async fn run(cluster: &mut Cluster, point: Point, measured: Duration)
         Kind::Etcd => vec![cluster.urls().swap_remove(leader)],
     };
     let mut clients = Vec::new();
-    for at in 0..point.clients {
-        let client = Client::connect(kind, &urls).await?;
-        // Opens the session of a lock client.
-        client.cycle(&format!("own/{at}")).await?;
-        clients.push(client);
+    for first in (0..count).step_by(CONNECTING_MAX) {
+        let mut connecting = JoinSet::new();
+        for at in (first..count).take(CONNECTING_MAX) {
+            let urls = urls.clone();
+            connecting.spawn(async move {
+                let client = Client::connect(kind, &urls).await?;
+                // Opens the session of a lock client.
+                client.cycle(&format!("own/{at}")).await?;
+                anyhow::Ok(client)
+            });
+        }
+        for client in connecting.join_all().await {
+            clients.push(client.with_context(|| format!("a first cycle of {} failed", cluster.name()))?);
+        }
     }
-    let begin = Instant::now() + measured / 3;
-    let end = begin + measured;
-    let mut running = JoinSet::new();
-    for (at, client) in clients.into_iter().enumerate() {
-        let name = if point.same_lock { "same".to_owned() } else { format!("own/{at}") };
-        running.spawn(async move {
-            let mut took_ms = Vec::new();
-            loop {
-                let started = Instant::now();
-                if started >= end {
-                    break;
-                }
-                client.cycle(&name).await?;
-                if (begin..end).contains(&Instant::now()) {
-                    took_ms.push(started.elapsed().as_secs_f64() * 1e3);
-                }
-            }
-            if let Client::LockNode(client) = client {
-                client.close().await;
-            }
-            anyhow::Ok(took_ms)
-        });
-    }
-    sleep_until(end).await;
-    let mut took_ms = Vec::new();
-    while let Some(client) = running.join_next().await {
-        took_ms.extend(client?.with_context(|| format!("a cycle of {kind} failed"))?);
-    }
-    anyhow::ensure!(!took_ms.is_empty(), "{kind} completed no cycle in {measured:?}");
-    took_ms.sort_by(f64::total_cmp);
-    let cycles_per_s = took_ms.len() as f64 / measured.as_secs_f64();
-    Ok(Sample { cycles_per_s, p50_ms: took_ms[took_ms.len() / 2], p99_ms: took_ms[took_ms.len() * 99 / 100] })
+    Ok(clients)
 }
 
-/// Kills the leader and returns how long it takes until a client that had a session completes its next cycle.
-pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> {
-    let leader = cluster.leader().await?;
-    let client = Client::connect(cluster.kind(), &cluster.urls()).await?;
-    client.cycle("failover").await?;
-    let try_max = if cluster.kind() == Kind::Etcd { ETCD_TRY } else { CYCLE_MAX };
-    let begun = Instant::now();
-    cluster.kill(leader).await?;
-    let next = async {
-        while !matches!(timeout(try_max, client.cycle("failover")).await, Ok(Ok(()))) {
-            sleep(Duration::from_millis(20)).await;
+async fn run_closed(
+    clients: &[Client],
+    lock_of: fn(usize) -> String,
+    end: Instant,
+) -> anyhow::Result<Vec<Cycle>> {
+    let mut running = JoinSet::new();
+    for (at, client) in clients.iter().cloned().enumerate() {
+        running.spawn(async move {
+            let (name, mut cycles) = (lock_of(at), Vec::new());
+            let mut start = Instant::now();
+            while start < end {
+                client.cycle(&name).await?;
+                let now = Instant::now();
+                cycles.push(start..now);
+                start = now;
+            }
+            anyhow::Ok(cycles)
+        });
+    }
+    let mut cycles = Vec::new();
+    while let Some(of_client) = running.join_next().await {
+        cycles.extend(of_client??);
+    }
+    Ok(cycles)
+}
+
+async fn run_open(clients: &[Client], per_s: u32, seed: u64, end: Instant) -> anyhow::Result<Vec<Cycle>> {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let (mut running, mut cycles) = (JoinSet::new(), Vec::new());
+    let mut start = Instant::now();
+    for (at, client) in clients.iter().cloned().cycle().enumerate() {
+        // The times between independent arrivals have an exponential distribution.
+        start += Duration::from_secs_f64((1.0 - rng.random::<f64>()).ln().abs() / f64::from(per_s));
+        if start >= end {
+            break;
         }
-    };
-    timeout(CYCLE_MAX, next).await.context("no lock was granted after the leader was killed")?;
-    let took = begun.elapsed();
-    cluster.restart(leader)?;
-    Ok(took)
+        sleep_until(start).await;
+        running.spawn(async move {
+            timeout(CYCLE_MAX, client.cycle(&format!("open/{at}"))).await??;
+            // Counts from the intended start. Otherwise a stall of the machine would hide slow cycles.
+            anyhow::Ok(start..Instant::now())
+        });
+        while let Some(cycle) = running.try_join_next() {
+            cycles.push(cycle??);
+        }
+    }
+    while let Some(cycle) = running.join_next().await {
+        cycles.push(cycle??);
+    }
+    Ok(cycles)
 }

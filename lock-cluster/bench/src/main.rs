@@ -3,6 +3,7 @@
 //! Starts three `lock-node` processes and three `etcd` processes with default settings. The same number of clients
 //! then acquires and releases locks on each cluster in turn. One acquire with its release is a *cycle*. At the end the
 //! leader of each cluster is killed several times, to measure how long it takes until a lock is granted again.
+//! With `--round-trip`, the members of each cluster talk through a [`relay`] that delays their messages.
 //!
 //! The comparison is fair to etcd: it is used through gRPC and its own lock service, each client has a connection to
 //! etcd's leader and a lease that needs no keep-alive. The clusters take turns, and ratios are calculated within a
@@ -12,10 +13,11 @@
 mod cluster;
 mod etcd;
 mod load;
+mod relay;
 mod removed;
 mod report;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -34,21 +36,31 @@ Examples:
   cargo build --release -p lock-node -p lock-bench
   target/release/lock-bench                                       the whole comparison, about five minutes
   target/release/lock-bench --rounds 1 --clients 64 --failovers 0 a first impression
+  target/release/lock-bench --round-trip 150ms --rounds 0         only failovers, with members far apart
 
 A ratio above 1 means that lock-node completed more cycles per second than etcd in the same round."
 )]
 struct Args {
-    /// Number of rounds; the table shows medians
-    #[arg(long, env = "LOCK_BENCH_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    /// Number of rounds; the table shows medians, and 0 leaves it out
+    #[arg(long, env = "LOCK_BENCH_ROUNDS", default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     rounds: u32,
     /// Numbers of clients, each with its own lock
     #[arg(long, env = "LOCK_BENCH_CLIENTS", value_delimiter = ',', default_value = "1,64,256", value_parser = clap::value_parser!(u32).range(1..=4096))]
     clients: Vec<u32>,
-    /// Number of clients that wait for the same lock
-    #[arg(long, env = "LOCK_BENCH_WAITERS", default_value_t = 64, value_parser = clap::value_parser!(u32).range(2..=4096))]
+    /// Number of clients that wait for the same lock; 0 leaves this row out
+    #[arg(long, env = "LOCK_BENCH_WAITERS", default_value_t = 64, value_parser = clap::value_parser!(u32).range(0..=4096))]
     waiters: u32,
+    /// Adds rows in which this many cycles begin per second, at random times and each with its own lock
+    #[arg(long, env = "LOCK_BENCH_RATES", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    rates: Vec<u32>,
+    /// Round trip between the members, such as 45ms; clients are not delayed [default: direct connections]
+    #[arg(long, env = "LOCK_BENCH_ROUND_TRIP", value_name = "TIME", value_parser = service_kit::args::ms(0..=2_000))]
+    round_trip: Option<Duration>,
+    /// Leaves the new clusters without clients for this time, such as 10s, and then measures a first cycle
+    #[arg(long, env = "LOCK_BENCH_IDLE", value_name = "TIME", value_parser = service_kit::args::ms(0..=600_000))]
+    idle: Option<Duration>,
     /// How long each row of the table is measured in each round, in milliseconds; a third of it is added as warm-up
-    #[arg(long = "measure-ms", env = "LOCK_BENCH_MEASURE_MS", default_value = "3000", value_parser = service_kit::args::ms(100..=300_000))]
+    #[arg(long = "measure-ms", env = "LOCK_BENCH_MEASURE_MS", default_value = "3000", value_parser = service_kit::args::ms(100..=1_800_000))]
     measure: Duration,
     /// How often the leader of each cluster is killed after the rounds
     #[arg(long, env = "LOCK_BENCH_FAILOVERS", default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=1000))]
@@ -59,6 +71,12 @@ struct Args {
     /// The etcd program [default: the one on the PATH; without it, only lock-node is measured]
     #[arg(long, env = "LOCK_BENCH_ETCD", value_name = "FILE")]
     etcd: Option<PathBuf>,
+    /// Does not start etcd
+    #[arg(long, env = "LOCK_BENCH_NO_ETCD", value_parser = clap::builder::FalseyValueParser::new())]
+    no_etcd: bool,
+    /// Another lock-node program to compare with, instead of etcd; the results call it "baseline"
+    #[arg(long, env = "LOCK_BENCH_AGAINST", value_name = "FILE")]
+    against: Option<PathBuf>,
     /// Folder for the data of both clusters, on the disk to measure [default: the system's temporary folder]
     #[arg(long, env = "LOCK_BENCH_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -82,46 +100,79 @@ async fn run(args: &Args) -> anyhow::Result<()> {
         None => tempfile::tempdir(),
     };
     let dir = dir.context("creating a folder for the data")?;
-    let mut clusters = vec![Cluster::start(Kind::LockNode, lock_node(args)?, dir.path()).await?];
-    match etcd(args) {
-        Some(etcd) => clusters.push(Cluster::start(Kind::Etcd, etcd, dir.path()).await?),
-        None => eprintln!("skipped: there is no etcd on the PATH (name one with --etcd)"),
-    }
+    let mut clusters = start_clusters(args, dir.path()).await?;
     let of_node = clusters[0].profile().await;
     if of_node == "debug" || profile::NAME == "debug" {
         eprintln!("this is a debug build: its results mean nothing");
     }
 
-    let own = args.clients.iter().map(|clients| Point { clients: *clients, same_lock: false });
-    let points: Vec<Point> = own.chain([Point { clients: args.waiters, same_lock: true }]).collect();
+    if let Some(round_trip) = args.round_trip {
+        println!("Round trip between the members: {} ms.", round_trip.as_millis());
+    }
+    if let Some(idle) = args.idle {
+        tokio::time::sleep(idle).await;
+        for cluster in &mut clusters {
+            let took_ms = load::first_cycle(cluster).await?.as_millis();
+            println!("first cycle of {} after {idle:?} without clients: {took_ms} ms", cluster.name());
+        }
+    }
+    if args.rounds > 0 {
+        run_rounds(args, &mut clusters).await?;
+    }
+    println!("Build profiles: lock-node {of_node}, lock-bench {}.", profile::NAME);
+
+    for cluster in clusters.iter_mut().filter(|_| args.failovers > 0) {
+        let mut took_ms = Vec::new();
+        for kill in 1..=args.failovers {
+            let ms = load::failover(cluster).await?.as_secs_f64() * 1e3;
+            eprintln!("kill {kill}: {:<9} {ms:>6.0} ms", cluster.name());
+            took_ms.push(ms);
+        }
+        println!("{}", report::failovers(cluster.name(), &took_ms));
+    }
+    Ok(())
+}
+
+/// Starts our cluster, and then the one to compare it with, if there is one.
+async fn start_clusters(args: &Args, dir: &Path) -> anyhow::Result<Vec<Cluster>> {
+    let start = |name, kind, program| Cluster::start(name, kind, program, dir, args.round_trip);
+    let mut clusters = vec![start("lock-node", Kind::LockNode, lock_node(args)?).await?];
+    if let Some(baseline) = &args.against {
+        clusters.push(start("baseline", Kind::LockNode, baseline.clone()).await?);
+    } else if !args.no_etcd {
+        match etcd(args) {
+            Some(etcd) => clusters.push(start("etcd", Kind::Etcd, etcd).await?),
+            None => eprintln!("skipped: there is no etcd on the PATH (name one with --etcd)"),
+        }
+    }
+    Ok(clusters)
+}
+
+/// Measures each workload on each cluster, and prints the table.
+async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()> {
+    let names: Vec<&str> = clusters.iter().map(Cluster::name).collect();
+    let mut points: Vec<Point> = args.clients.iter().map(|&clients| Point::OwnLocks { clients }).collect();
+    points.extend((args.waiters > 0).then_some(Point::OneLock { clients: args.waiters }));
+    points.extend(args.rates.iter().map(|&per_s| Point::Open { per_s }));
     let mut samples = vec![vec![Vec::new(); clusters.len()]; points.len()];
     for round in 0..args.rounds as usize {
         for (point, samples) in points.iter().zip(&mut samples) {
             // Another cluster begins in each round, so that neither always runs after the other.
             for turn in 0..clusters.len() {
                 let at = (round + turn) % clusters.len();
-                let measured = args.measure;
-                let sample = load::run(&mut clusters[at], *point, measured).await?;
+                let sample = load::run(&mut clusters[at], *point, args.measure, round as u64).await?;
                 eprintln!(
                     "round {}: {point}  {:<9} {:>6.0} cycles/s",
                     round + 1,
-                    clusters[at].kind(),
+                    names[at],
                     sample.cycles_per_s
                 );
                 samples[at].push(sample);
             }
         }
     }
-    println!("{}", report::table(&points, &samples));
-    println!("Build profiles: lock-node {of_node}, lock-bench {}.", profile::NAME);
-
-    for cluster in clusters.iter_mut().filter(|_| args.failovers > 0) {
-        let mut took_ms = Vec::new();
-        for _ in 0..args.failovers {
-            took_ms.push(load::failover(cluster).await?.as_secs_f64() * 1e3);
-        }
-        println!("{}", report::failovers(cluster.kind(), &took_ms));
-    }
+    println!("{}", report::table(&names, &points, &samples));
+    println!("{}", report::notes(&names, &points, &samples));
     Ok(())
 }
 

@@ -1,13 +1,13 @@
 //! The results as text: medians over the rounds, and ratios that are calculated within each round.
 
-use crate::cluster::Kind;
 use crate::load::{Point, Sample};
 
 /// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each round.
-pub(crate) fn table(points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
+pub(crate) fn table(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
     let (p50, p99) = ("\np50 ms", "\np99 ms");
+    let second = format!("{}\ncycles/s", names.get(1).unwrap_or(&"etcd"));
     let header =
-        ["", "lock-node\ncycles/s", p50, p99, "etcd\ncycles/s", p50, p99, "\nratio (lowest to highest)"];
+        ["", "lock-node\ncycles/s", p50, p99, second.as_str(), p50, p99, "\nratio (lowest to highest)"];
     let mut table = service_kit::table_of_numbers(header, 1);
     for (point, clusters) in points.iter().zip(samples) {
         let mut row = vec![point.to_string()];
@@ -17,24 +17,61 @@ pub(crate) fn table(points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
             row.push(format!("{:.2}", of(|sample| sample.p50_ms)));
             row.push(format!("{:.2}", of(|sample| sample.p99_ms)));
         }
-        if let [lock_node, etcd] = &clusters[..] {
-            let ratios =
-                lock_node.iter().zip(etcd).map(|(ours, theirs)| ours.cycles_per_s / theirs.cycles_per_s);
-            let mut ratios: Vec<f64> = ratios.collect();
-            ratios.sort_by(f64::total_cmp);
-            let (lowest, highest) = (ratios[0], ratios[ratios.len() - 1]);
-            row.push(format!("{:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios)));
+        // The rate of an open workload is given, so its ratio says nothing.
+        if let [ours, theirs] = &clusters[..]
+            && !matches!(point, Point::Open { .. })
+        {
+            row.push(ratio(ours, theirs, |sample| sample.cycles_per_s));
         }
         table.add_row(row);
     }
     table.trim_fmt()
 }
 
+/// The lines below the table: the median cycle of each open workload in comparison, and the elections.
+pub(crate) fn notes(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
+    let mut lines = Vec::new();
+    let single = points.iter().position(|point| *point == Point::OwnLocks { clients: 1 });
+    for (point, clusters) in points.iter().zip(samples) {
+        let Point::Open { per_s } = point else { continue };
+        let mut compare = |at: usize, base_name: &str, base: &[Sample]| {
+            let ratio = ratio(&clusters[at], base, |sample| sample.p50_ms);
+            lines.push(format!(
+                "p50 of {} at {per_s} per second, relative to {base_name}: {ratio}",
+                names[at]
+            ));
+        };
+        if let Some(single) = single {
+            for (at, base) in samples[single].iter().enumerate() {
+                compare(at, "its single client", base);
+            }
+        }
+        if let Some(base) = clusters.get(1) {
+            compare(0, names[1], base);
+        }
+    }
+    for (at, name) in names.iter().enumerate() {
+        let elections: u64 =
+            samples.iter().flat_map(|clusters| &clusters[at]).map(|sample| sample.elections).sum();
+        lines.push(format!("elections of {name} under load: {elections}"));
+    }
+    lines.join("\n")
+}
+
 /// One line about the times between the death of a leader and the next granted lock.
-pub(crate) fn failovers(kind: Kind, took_ms: &[f64]) -> String {
+pub(crate) fn failovers(name: &str, took_ms: &[f64]) -> String {
     let longest = took_ms.iter().copied().fold(0.0, f64::max);
     let (kills, median) = (took_ms.len(), median(took_ms.to_vec()));
-    format!("failover of {kind}, {kills} kills: median {median:.0} ms, longest {longest:.0} ms")
+    format!("failover of {name}, {kills} kills: median {median:.0} ms, longest {longest:.0} ms")
+}
+
+/// Divides a figure by that of `base` in each round, and returns the median and the range.
+fn ratio(rounds: &[Sample], base: &[Sample], figure: fn(&Sample) -> f64) -> String {
+    let mut ratios: Vec<f64> =
+        rounds.iter().zip(base).map(|(sample, base)| figure(sample) / figure(base)).collect();
+    ratios.sort_by(f64::total_cmp);
+    let (lowest, highest) = (ratios[0], ratios[ratios.len() - 1]);
+    format!("{:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios))
 }
 
 /// The middle value, or the mean of the two in the middle.
@@ -51,11 +88,12 @@ mod tests {
     #[test]
     fn a_ratio_is_calculated_within_its_round() {
         let rounds = |cycles: &[f64]| -> Vec<Sample> {
-            let sample = |&cycles_per_s: &f64| Sample { cycles_per_s, p50_ms: 1.0, p99_ms: 2.0 };
+            let sample =
+                |&cycles_per_s: &f64| Sample { cycles_per_s, p50_ms: 1.0, p99_ms: 2.0, elections: 0 };
             cycles.iter().map(sample).collect()
         };
         let samples = [vec![rounds(&[40.0, 8.0, 12.0]), rounds(&[10.0, 4.0, 6.0])]];
-        let table = table(&[Point { clients: 3, same_lock: false }], &samples);
+        let table = table(&["lock-node", "etcd"], &[Point::OwnLocks { clients: 3 }], &samples);
         assert!(table.ends_with("2.00x (2.00x to 4.00x)"), "{table}");
     }
 

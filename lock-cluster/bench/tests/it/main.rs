@@ -53,6 +53,28 @@ async fn a_small_comparison_measures_every_point_on_both_clusters() {
     assert_eq!(std::fs::read_dir(dir.path()).expect("the folder").count(), 0, "the data is deleted");
 }
 
+#[thorough::only]
+#[tokio::test]
+async fn at_a_distance_a_cycle_takes_at_least_two_round_trips() {
+    let _machine = MACHINE.lock().await;
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let mut command = lock_bench(dir.path());
+    command.args(["--round-trip", "30ms", "--rounds", "1", "--clients", "1", "--waiters", "0"]);
+    command.args(["--rates", "10", "--measure-ms", "400", "--failovers", "0"]);
+    let (output, text) = finished(command).await;
+    assert!(output.status.success(), "{text}");
+    let clusters = 1 + usize::from(testkit::Tool::ETCD.find().is_some());
+    let table = String::from_utf8_lossy(&output.stdout);
+    for title in ["1 clients, own locks", "10 begin each second"] {
+        let (_, row) = table.lines().find_map(|line| line.split_once(title)).expect(title);
+        // Each cluster has three columns: the rate, p50 and p99.
+        let figures: Vec<f64> = row.split_whitespace().filter_map(|cell| cell.parse().ok()).collect();
+        assert_eq!(figures.len(), 3 * clusters, "{text}");
+        assert!(figures.chunks(3).all(|of_cluster| of_cluster[1] >= 60.0), "{text}");
+    }
+    assert_eq!(table.matches("elections of ").count(), clusters, "{text}");
+}
+
 #[tokio::test]
 async fn a_missing_lock_node_is_reported_with_the_command_that_builds_it() {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-bench"));

@@ -1,0 +1,95 @@
+//! A TCP relay that makes a member seem far away from the other members.
+//!
+//! Bytes arrive half a round trip after they were sent, in both directions. The relay continues to read while
+//! earlier bytes wait, so the delay does not limit the throughput. It loses and reorders nothing.
+//!
+//! The relay uses threads, because the timers of tokio would add about a millisecond in each direction, and
+//! busy clients would delay its tasks.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+const CHUNK_BYTES: usize = 64 * 1024;
+/// Far more than a member sends in half a round trip. The queue fills only if the receiver stops reading.
+const CHUNKS_MAX: usize = 16 * 1024;
+
+/// Starts a relay to a port of this machine, and returns the relay's port. It runs until the program ends.
+pub(crate) fn start(member_port: u16, round_trip: Duration) -> io::Result<u16> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let port = listener.local_addr()?.port();
+    thread::spawn(move || {
+        for caller in listener.incoming().flatten() {
+            // An error is normal while the member is down. The caller then sees a closed connection.
+            thread::spawn(move || connect(&caller, member_port, round_trip));
+        }
+    });
+    Ok(port)
+}
+
+fn connect(caller: &TcpStream, member_port: u16, round_trip: Duration) -> io::Result<()> {
+    // On a real network, the caller cannot send before the handshake of TCP is complete.
+    thread::sleep(round_trip);
+    let member = TcpStream::connect((Ipv4Addr::LOCALHOST, member_port))?;
+    caller.set_nodelay(true)?;
+    member.set_nodelay(true)?;
+    thread::scope(|scope| {
+        scope.spawn(|| forward(caller, &member, round_trip / 2));
+        forward(&member, caller, round_trip / 2);
+    });
+    Ok(())
+}
+
+/// Copies one direction. An empty chunk stands for the end of the stream, which is delayed, too.
+fn forward(mut from: &TcpStream, mut to: &TcpStream, delay: Duration) {
+    let (queue, chunks) = mpsc::sync_channel(CHUNKS_MAX);
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut buffer = vec![0; CHUNK_BYTES];
+            loop {
+                let len = from.read(&mut buffer).unwrap_or(0);
+                if queue.send((Instant::now() + delay, buffer[..len].to_vec())).is_err() || len == 0 {
+                    break;
+                }
+            }
+        });
+        for (due, chunk) in chunks {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            if to.write_all(&chunk).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(Shutdown::Write);
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_takes_one_round_trip_and_a_new_connection_one_more() {
+        let round_trip = Duration::from_millis(20);
+        let echo = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = start(echo.local_addr().unwrap().port(), round_trip).unwrap();
+        thread::spawn(move || {
+            let (stream, _) = echo.accept().unwrap();
+            io::copy(&mut &stream, &mut &stream)
+        });
+        let mut begun = Instant::now();
+        let mut caller = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+        caller.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let mut answer = [0; 4];
+        for at_least in [2 * round_trip, round_trip] {
+            caller.write_all(b"vote").unwrap();
+            caller.read_exact(&mut answer).unwrap();
+            assert_eq!(&answer, b"vote");
+            assert!(begun.elapsed() >= at_least);
+            begun = Instant::now();
+        }
+        caller.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(caller.read(&mut answer).unwrap(), 0, "the end of the stream is forwarded");
+    }
+}
