@@ -1,5 +1,7 @@
 //! What tools and administrators ask for, in JSON.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -144,6 +146,44 @@ pub struct ClusterStatus {
     pub requests_waiting: usize,
     /// Commands at this node that wait to be put into the log.
     pub commands_queued: usize,
+}
+
+/// How a node sees the cluster, where the node runs, and how far away the other members are.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct NodeStatus {
+    /// Its view of the cluster.
+    #[serde(flatten)]
+    pub status: ClusterStatus,
+    /// The program that hosts this node; null if none has given its name.
+    #[schema(example = "inventory-1")]
+    pub hosted_by: Option<String>,
+    /// Its last round trip to each other member that answers. It measures them once a second.
+    #[serde(default)]
+    pub round_trips: Vec<RoundTrip>,
+}
+
+impl NodeStatus {
+    /// Joins the parts. `round_trips` has the id of each member, and the time.
+    pub fn new(
+        status: ClusterStatus,
+        hosted_by: Option<String>,
+        round_trips: impl IntoIterator<Item = (u64, Duration)>,
+    ) -> Self {
+        let in_ms =
+            |(id, time): (u64, Duration)| RoundTrip { id, round_trip_ms: time.as_micros() as f64 / 1e3 };
+        Self { status, hosted_by, round_trips: round_trips.into_iter().map(in_ms).collect() }
+    }
+}
+
+/// The time from a question to another member until its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RoundTrip {
+    /// The other member.
+    pub id: u64,
+    /// The time in milliseconds. It does not include a write to the disk.
+    pub round_trip_ms: f64,
 }
 
 /// A member of the cluster.

@@ -62,8 +62,8 @@ mod write_deadline;
 use std::time::Duration;
 
 pub use admin::{
-    AddMember, Backup, Break, Broken, ClusterStatus, Holder, Lock, LockList, MemberStatus, Replication,
-    Restored, Role, Waiter,
+    AddMember, Backup, Break, Broken, ClusterStatus, Holder, Lock, LockList, MemberStatus, NodeStatus,
+    Replication, Restored, Role, RoundTrip, Waiter,
 };
 pub use log::{ActionKind, LogTail, LoggedAction, LoggedEntry};
 pub use problem::{Leader, Problem, Reason};

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use lock_api::{AddMember, Backup, Break, Broken, ClusterStatus, Lock, LockList, Restored};
+use lock_api::{AddMember, Backup, Break, Broken, ClusterStatus, Lock, LockList, NodeStatus, Restored};
 use reqwest::{Method, RequestBuilder};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -46,6 +46,14 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if it does not answer.
     pub async fn status_of(&self, url: &str) -> Result<ClusterStatus, LockError> {
+        Ok(self.node_status_of(url).await?.status)
+    }
+
+    /// Returns the same as [`ClusterClient::status_of`], with the node's host and its round trips.
+    ///
+    /// # Errors
+    /// [`LockError::Unavailable`] if it does not answer.
+    pub async fn node_status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
         let request = self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(ASK[0]);
         let failed = |error| LockError::unavailable(format!("{url}: {error}"));
         Ok(exchange(request).await.map_err(failed)??)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kit_output::errln;
 use kit_text::input::without_password;
-use lock_api::{ClusterStatus, Lock, Role};
+use lock_api::{ClusterStatus, Lock, NodeStatus, Role, RoundTrip};
 use lock_client::{ClusterClient, LockError};
 
 use crate::out::{say, say_json, say_line};
@@ -122,12 +122,13 @@ pub(crate) fn without_passwords(message: &str) -> String {
     message.split(' ').map(hide).collect::<Vec<_>>().join(" ")
 }
 
-fn status_table(answers: &[(String, Result<ClusterStatus, LockError>)]) -> Table {
-    let header = "url id cluster role term leader log committed applied snapshot sessions locks waiters";
+fn status_table(answers: &[(String, Result<NodeStatus, LockError>)]) -> Table {
+    let header =
+        "url id cluster role term leader log committed applied snapshot sessions locks waiters round-trip-to";
     let mut table = Table::new(header);
     for (url, answer) in answers {
         match answer {
-            Ok(status) => table.row([
+            Ok(NodeStatus { status, round_trips: measured, .. }) => table.row([
                 url.clone(),
                 status.id.to_string(),
                 cluster(status),
@@ -141,6 +142,7 @@ fn status_table(answers: &[(String, Result<ClusterStatus, LockError>)]) -> Table
                 status.sessions.to_string(),
                 status.locks.to_string(),
                 status.waiters.to_string(),
+                round_trips(measured),
             ]),
             Err(error) => table.row([
                 url.clone(),
@@ -151,6 +153,15 @@ fn status_table(answers: &[(String, Result<ClusterStatus, LockError>)]) -> Table
         }
     }
     table
+}
+
+/// The round trips from a member to the others, such as `2:0.4ms,3:81ms`. Scripts split a row at spaces.
+fn round_trips(measured: &[RoundTrip]) -> String {
+    let show = |RoundTrip { id, round_trip_ms: ms, .. }: &RoundTrip| {
+        let decimals = usize::from(*ms < 10.0);
+        format!("{id}:{ms:.decimals$}ms")
+    };
+    if measured.is_empty() { "-".to_owned() } else { measured.iter().map(show).collect::<Vec<_>>().join(",") }
 }
 
 fn role(role: Role) -> String {
@@ -164,10 +175,10 @@ fn cluster(status: &ClusterStatus) -> String {
 }
 
 /// The view of each node, in the order of the URLs.
-async fn ask_all(cluster: &ClusterClient) -> Vec<(String, Result<ClusterStatus, LockError>)> {
+async fn ask_all(cluster: &ClusterClient) -> Vec<(String, Result<NodeStatus, LockError>)> {
     let mut answers = Vec::new();
     for url in cluster.urls() {
-        answers.push((without_password(url), cluster.status_of(url).await));
+        answers.push((without_password(url), cluster.node_status_of(url).await));
     }
     answers
 }
@@ -176,7 +187,7 @@ async fn ask_all(cluster: &ClusterClient) -> Vec<(String, Result<ClusterStatus, 
 pub(crate) async fn best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
     let mut best = Err(LockError::Unavailable { detail: "no node was asked".to_owned() });
     for (_, answer) in ask_all(cluster).await {
-        match answer {
+        match answer.map(|node| node.status) {
             Ok(status) if status.role == Role::Leader => return Ok(status),
             Ok(status) => best = Ok(status),
             Err(error) if best.is_err() => best = Err(error),
@@ -192,5 +203,17 @@ pub(crate) fn age(ms: u64) -> String {
         0 => format!("{ms} ms"),
         seconds @ 1..=119 => format!("{seconds} s"),
         seconds => format!("{} min", seconds / 60),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_trips_are_one_word_and_short_ones_have_a_decimal() {
+        let measured = r#"[{"id": 2, "round_trip_ms": 0.42}, {"id": 3, "round_trip_ms": 80.7}]"#;
+        assert_eq!(round_trips(&serde_json::from_str::<Vec<_>>(measured).unwrap()), "2:0.4ms,3:81ms");
+        assert_eq!(round_trips(&[]), "-");
     }
 }

@@ -10,7 +10,8 @@ use anyhow::Context;
 use clap::Args;
 use service_kit::Hosts;
 
-use crate::config::{Member, NodeConfig, Secret};
+use crate::config::{Member, NodeConfig, NodeSetup, Secret};
+use crate::timing::{SETTING, Timing};
 
 // Environment variables for secrets that are not in a file.
 const PEER_SECRET: &str = "LOCK_NODE_PEER_SECRET";
@@ -76,6 +77,11 @@ struct MemberArgs {
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 
+    /// The longest round trip between two members, and the longest write to a disk, that you expect (at most 2s). With a
+    /// higher value, it takes longer to replace a failed leader; a lower one than the default changes nothing
+    #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
+    max_round_trip: Timing,
+
     /// File with the secret of the members (or the secret itself in LOCK_NODE_PEER_SECRET), which encrypts their
     /// connections; needed unless all members are on this machine. It has at least 16 characters: make one with openssl
     /// rand -hex 32
@@ -113,18 +119,36 @@ impl NodeArgs {
     ///
     /// # Errors
     /// A secret cannot be read, an address cannot be resolved, or the configuration is not valid.
+    pub fn into_setup(self) -> anyhow::Result<NodeSetup> {
+        let mut setup = self.member.into_setup(self.id, self.enable_faults)?;
+        setup.config.hosts = self.hosts;
+        Ok(setup)
+    }
+
+    /// Does the same as [`NodeArgs::into_setup`], for a program that does not offer `--max-round-trip`.
+    ///
+    /// # Errors
+    /// Those of [`NodeArgs::into_setup`], or that flag is set.
     pub fn into_config(self) -> anyhow::Result<NodeConfig> {
-        Ok(NodeConfig { hosts: self.hosts, ..self.member.into_config(self.id, self.enable_faults)? })
+        only_config(self.into_setup()?)
     }
 }
 
 impl EmbeddedNodeArgs {
+    /// Does the same as [`NodeArgs::into_setup`]. Returns `None` if the program hosts no member.
+    ///
+    /// # Errors
+    /// Those of [`NodeArgs::into_setup`].
+    pub fn into_setup(self, enable_faults: bool) -> anyhow::Result<Option<NodeSetup>> {
+        self.embed_lock_node.map(|id| self.member.into_setup(id, enable_faults)).transpose()
+    }
+
     /// Does the same as [`NodeArgs::into_config`]. Returns `None` if the program hosts no member.
     ///
     /// # Errors
-    /// A secret cannot be read, an address cannot be resolved, or the configuration is not valid.
+    /// Those of [`NodeArgs::into_config`].
     pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
-        self.embed_lock_node.map(|id| self.member.into_config(id, enable_faults)).transpose()
+        self.into_setup(enable_faults)?.map(only_config).transpose()
     }
 
     /// Returns the URLs at which clients reach the configured members.
@@ -142,7 +166,7 @@ impl EmbeddedNodeArgs {
 }
 
 impl MemberArgs {
-    fn into_config(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeConfig> {
+    fn into_setup(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeSetup> {
         let own = self.members.iter().find(|member| member.id == id);
         let client_addr = self.client_addr.clone().or_else(|| own.map(|own| own.client_addr.clone()));
         let peer_addr = self.peer_addr.clone().or_else(|| own.map(|own| own.peer_addr.clone()));
@@ -163,8 +187,17 @@ impl MemberArgs {
             enable_faults,
         };
         config.validate()?;
-        Ok(config)
+        Ok(NodeSetup { timing: self.max_round_trip, ..NodeSetup::new(config) })
     }
+}
+
+/// Refuses a setting that a [`NodeConfig`] cannot hold, so that it is not silently ignored.
+fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
+    anyhow::ensure!(
+        setup.timing == Timing::default(),
+        "this program does not support {SETTING}: its code must call `into_setup` in place of `into_config`"
+    );
+    Ok(setup.config)
 }
 
 /// Resolves an address to listen at. In Docker Compose, this is the node's own host name.
@@ -201,6 +234,13 @@ mod tests {
         let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:9");
         assert_eq!(config.members.len(), 2);
+    }
+
+    #[test]
+    fn the_longest_round_trip_is_passed_on_or_refused_but_never_ignored() {
+        let args = testkit::parse_flags::<Program>(["lock-node", "--id", "1", "--max-round-trip", "1s"]).node;
+        assert_eq!(args.clone().into_setup().unwrap().timing.max_round_trip().as_millis(), 1_000);
+        assert!(args.into_config().unwrap_err().to_string().contains("into_setup"));
     }
 
     #[test]

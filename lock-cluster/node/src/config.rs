@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use service_kit::Hosts;
 pub use service_kit::Secret;
 
+use crate::timing::Timing;
+
 /// The fewest characters of a peer secret. A random one of this length cannot be guessed.
 const PEER_SECRET_MIN: usize = 16;
 
@@ -148,6 +150,39 @@ impl NodeConfig {
             Some(open) => Err(ConfigError::OpenPeerPort(open.clone())),
             None => Ok(()),
         }
+    }
+}
+
+/// A [`NodeConfig`], and the settings that have a default.
+///
+/// ```
+/// use lock_node::{NodeConfig, NodeSetup};
+///
+/// let mut setup = NodeSetup::new(NodeConfig::alone("data"));
+/// setup.timing = "600ms".parse()?;
+/// // `Node::start_from(setup)` starts the member.
+/// # Ok::<(), anyhow::Error>(())
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeSetup {
+    /// The id, the addresses, the folder and the secrets.
+    pub config: NodeConfig,
+    /// How slow the network and the disks may be.
+    pub timing: Timing,
+    /// The program that hosts the member, such as `inventory-1`. `GET /v1/cluster` shows it.
+    pub host: Option<String>,
+    /// Whether that program hosts all members, and may give them other ports at each start. The
+    /// member and its clients then use the addresses in `config`, never earlier ones in the log.
+    pub is_among_all: bool,
+    /// Log entries between two snapshots, if a test needs more snapshots than usual.
+    pub(crate) snapshot_every: Option<u64>,
+}
+
+impl NodeSetup {
+    /// Adds the defaults to a configuration.
+    pub fn new(config: NodeConfig) -> Self {
+        Self { config, timing: Timing::default(), host: None, is_among_all: false, snapshot_every: None }
     }
 }
 

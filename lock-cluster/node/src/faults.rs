@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `raft.append` | before a flush of the log is reported | `delay`: a slow disk |
 //! | `raft.peer/<id>` | every frame to and from a member | `error`: the connection is cut; `drop-reply`: it is cut one way, and this node receives nothing |
+//! | `raft.round-trip` | every answer of another member | `delay`: each round trip from this node takes so much longer |
 //! | `lock.after-commit` | between the commit of a log entry and its answers | `delay`; `drop-reply` and `error`: the answers are lost, and callers get an unknown outcome |
 //!
 //! `pause` works like `delay`. `exit` stops the process at any of them. They are armed over HTTP (`/v1/faults`) like those of
@@ -18,6 +19,7 @@ use service_kit::{Effect, Faults};
 use crate::config::Member;
 
 const APPEND: &str = "raft.append";
+const ROUND_TRIP: &str = "raft.round-trip";
 const AFTER_COMMIT: &str = "lock.after-commit";
 
 /// The effect of `lock.after-commit`.
@@ -47,7 +49,7 @@ impl NodeFaults {
         let links: BTreeMap<u64, &'static str> =
             members.iter().map(|member| (member.id, name(member.id))).collect();
         let points: Vec<&'static str> =
-            [APPEND, AFTER_COMMIT].into_iter().chain(links.values().copied()).collect();
+            [APPEND, ROUND_TRIP, AFTER_COMMIT].into_iter().chain(links.values().copied()).collect();
         Self { switches: Faults::new(true, &points), links: Arc::new(links) }
     }
 
@@ -58,7 +60,16 @@ impl NodeFaults {
 
     /// The additional time of a flush.
     pub(crate) fn append_delay(&self) -> Option<Duration> {
-        match self.at(APPEND)? {
+        self.delay(APPEND)
+    }
+
+    /// The additional time of a round trip to another member.
+    pub(crate) fn round_trip_delay(&self) -> Option<Duration> {
+        self.delay(ROUND_TRIP)
+    }
+
+    fn delay(&self, point: &'static str) -> Option<Duration> {
+        match self.at(point)? {
             Effect::Delay(delay) | Effect::Pause(delay) => Some(delay),
             _ => None,
         }

@@ -1,12 +1,10 @@
 //! A member in another program: it starts before the program's own work, and stops after it.
 
 use anyhow::{Context as _, anyhow};
-use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::raft::SNAPSHOT_EVERY;
-use crate::{Node, NodeConfig};
+use crate::{Node, NodeConfig, NodeSetup};
 
 /// A member that this process hosts beside its own work.
 ///
@@ -25,7 +23,7 @@ impl HostedNode {
     /// # Errors
     /// The member did not start.
     pub async fn start(config: NodeConfig, shutdown: &CancellationToken) -> anyhow::Result<Self> {
-        Self::watch(Node::start(config), shutdown).await
+        Self::start_from(NodeSetup::new(config), shutdown).await
     }
 
     /// Starts a member that names its host, for example `inventory-1`, in `GET /v1/cluster`.
@@ -37,7 +35,7 @@ impl HostedNode {
         config: NodeConfig,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        Self::watch(Node::start_with(config, SNAPSHOT_EVERY, Some(host.into())), shutdown).await
+        Self::start_from(NodeSetup { host: Some(host.into()), ..NodeSetup::new(config) }, shutdown).await
     }
 
     /// Does the same as [`HostedNode::start_in`], for a program that hosts all members and may give them other ports at each
@@ -50,14 +48,16 @@ impl HostedNode {
         config: NodeConfig,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        Self::watch(Node::start_among_all(config, host), shutdown).await
+        let setup = NodeSetup { host: Some(host.into()), is_among_all: true, ..NodeSetup::new(config) };
+        Self::start_from(setup, shutdown).await
     }
 
-    async fn watch(
-        starting: BoxFuture<'static, anyhow::Result<Node>>,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<Self> {
-        let node = starting.await.context("the lock node in this process did not start")?;
+    /// Does the same as [`HostedNode::start`], with further settings.
+    ///
+    /// # Errors
+    /// The member did not start.
+    pub async fn start_from(setup: NodeSetup, shutdown: &CancellationToken) -> anyhow::Result<Self> {
+        let node = Node::start_from(setup).await.context("the lock node in this process did not start")?;
         let stop = CancellationToken::new();
         let (stopped, shutdown) = (stop.clone(), shutdown.clone());
         let hosting = tokio::spawn(async move {

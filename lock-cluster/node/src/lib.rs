@@ -46,16 +46,19 @@ pub mod raft;
 pub mod replica;
 pub mod runtime;
 pub mod service;
+mod slowness;
 mod stored;
+mod timing;
 mod upgrade;
 
 #[cfg(test)]
 mod cluster_tests;
 
-pub use config::{ConfigError, Member, NodeConfig, Secret};
+pub use config::{ConfigError, Member, NodeConfig, NodeSetup, Secret};
 pub use faults::NodeFaults;
 pub use hosted::HostedNode;
 pub use node::Node;
 pub use runtime::{ServiceRt, Tokio};
 pub use service::LockService;
 pub use stored::Stored;
+pub use timing::Timing;

@@ -21,6 +21,10 @@ use lock_node::cli::NodeArgs;
 use service_kit::args::only_own_variables;
 use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 
+/// The system's allocator is the largest single cost of a busy leader outside of the kernel.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A member of the lock cluster: named locks with fencing tokens, replicated by Raft.
 #[derive(Debug, Parser)]
 #[command(version, after_help = JOINING)]
@@ -71,7 +75,7 @@ const HELP: Help = Help {
         ],
     }],
     headings: &[
-        ("The cluster", "--id --bootstrap --member --data-dir --bootstrap-all"),
+        ("The cluster", "--id --bootstrap --member --data-dir --max-round-trip --bootstrap-all"),
         ("Addresses", "--client-addr --peer-addr --allowed-hosts"),
         ("Access", "--peer-secret-file --admin-token-file --client-token-file --enable-faults"),
         ("Logs and threads", "--log-format --otlp-endpoint --worker-threads"),
@@ -130,7 +134,7 @@ async fn run(args: Args, variables: &[&str]) -> anyhow::Result<()> {
         tracing::info!("using these environment variables: {}", variables.join(", "));
     }
     let shutdown = shutdown::on_signal()?;
-    let node = Node::start(args.node.into_config()?).await?;
+    let node = Node::start_from(args.node.into_setup()?).await?;
     announce!("ready {}", node.client_url());
     let failed = tokio::select! {
         () = shutdown.cancelled() => None,

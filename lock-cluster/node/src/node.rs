@@ -16,17 +16,18 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use futures::future::BoxFuture;
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join};
 use service_kit::Running;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Addresses, Member, NodeConfig};
+use crate::config::{Addresses, Member, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
-use crate::raft::peer::{Founding, Key, PeerNetwork, PeerPort, Peers};
+use crate::raft::peer::{Founding, Key, PeerNetwork, PeerPort, Peers, stand_by};
 use crate::raft::snapshot::SnapshotDir;
 use crate::raft::{Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
@@ -47,8 +48,8 @@ pub struct Node {
     api: http::Api,
     clients: Running,
     peers: Arc<Peers>,
-    /// Two tasks: one serves the peer port, the other asks the members about the cluster.
-    tasks: [JoinHandle<()>; 2],
+    /// They serve the peer port, ask the members about the cluster, and watch the members and the disk.
+    tasks: [JoinHandle<()>; 3],
 }
 
 impl Node {
@@ -57,7 +58,16 @@ impl Node {
     /// # Errors
     /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Self::start_with(config, SNAPSHOT_EVERY, None)
+        Self::start_from(NodeSetup::new(config))
+    }
+
+    /// Does the same as [`Node::start`], with further settings.
+    ///
+    /// # Errors
+    /// Those of [`Node::start`].
+    pub fn start_from(setup: NodeSetup) -> BoxFuture<'static, anyhow::Result<Self>> {
+        // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
+        Box::pin(Self::start_parts(setup))
     }
 
     /// Checks that the data directory is this member's, in a format that this version reads. Changes nothing.
@@ -69,30 +79,10 @@ impl Node {
         checked.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
     }
 
-    /// Starts a node that takes a snapshot every `snapshot_every` entries, in the program `host`.
-    pub(crate) fn start_with(
-        config: NodeConfig,
-        snapshot_every: u64,
-        host: Option<Arc<str>>,
-    ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
-        Box::pin(Self::start_parts(config, snapshot_every, host, Addresses::Logged))
-    }
-
-    /// Starts a node in the program `host`, which has all members.
-    pub(crate) fn start_among_all(
-        config: NodeConfig,
-        host: &str,
-    ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Box::pin(Self::start_parts(config, SNAPSHOT_EVERY, Some(host.into()), Addresses::Configured))
-    }
-
-    async fn start_parts(
-        mut config: NodeConfig,
-        snapshot_every: u64,
-        host: Option<Arc<str>>,
-        addresses: Addresses,
-    ) -> anyhow::Result<Self> {
+    async fn start_parts(setup: NodeSetup) -> anyhow::Result<Self> {
+        let NodeSetup { mut config, timing, host, is_among_all, snapshot_every } = setup;
+        let snapshot_every = snapshot_every.unwrap_or(SNAPSHOT_EVERY);
+        let addresses = if is_among_all { Addresses::Configured } else { Addresses::Logged };
         config.validate()?;
         let client_port =
             service_kit::server::bind_for_flag(config.client_addr, "--client-addr or --member")?;
@@ -116,10 +106,17 @@ impl Node {
         let peers = Arc::new(Peers::new());
         let members = nodes(&config.members);
         let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
-            .with_addresses(addresses);
-        let log = LogStore::new(Box::new(log));
-        let consensus =
-            Consensus::start(config.id, &config.members, log, machine, network.clone(), snapshot_every);
+            .with(addresses, timing);
+        let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
+        let consensus = Consensus::start_with_timing(
+            config.id,
+            &config.members,
+            log,
+            machine,
+            network.clone(),
+            snapshot_every,
+            timing,
+        );
         // Only `peers` knows for how long no leader has sent anything.
         let contact = peers.clone();
         let consensus = consensus.await?.with_addresses(addresses).with_silence(move || contact.silence());
@@ -138,23 +135,26 @@ impl Node {
             consensus: consensus.clone(),
             faults: faults.clone(),
         };
+        let watching =
+            join(stand_by(network.clone(), consensus.clone()), disk.clone().report(config.id, timing));
         let founding = Founding {
             network,
             consensus: consensus.clone(),
             peers: peers.clone(),
             bootstrap: config.bootstrap,
+            is_on_loopback: config.peer_addr.ip().is_loopback(),
         };
         let tasks = [
             tokio::spawn(port.serve(peer_port, closing.clone())),
             tokio::spawn(founding.run(closing.clone())),
+            tokio::spawn(closing.clone().run_until_cancelled_owned(watching).map(drop)),
         ];
         let service = LockService::start(consensus.clone(), replica, clock, faults.clone());
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
-        let api = http::Api::new(service.clone(), tokens, host, closing.clone());
-        let router = http::router(api.clone(), faults.switches().clone());
+        let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
+        let router = http::router(api.clone(), faults.switches().clone(), disk);
         let clients = service_kit::serve(client_port, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "lock node started");
-        let is_among_all = addresses == Addresses::Configured;
         Ok(Self {
             me,
             is_among_all,
@@ -198,7 +198,7 @@ impl Node {
     }
 
     /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that
-    /// clients do not have to wait for an election. That takes at most one second.
+    /// clients do not have to wait for an election. That takes at most a second and two round trips.
     pub async fn hand_over_and_shut_down(self) {
         if !self.is_among_all {
             self.consensus.hand_over(&self.service.status()).await;

@@ -42,6 +42,8 @@ struct Inner {
     trace: Trace,
     plant: Option<Plant>,
     is_slow: bool,
+    /// What each flush of this disk takes in addition.
+    lasting_delay: Duration,
     /// What remains after a crash.
     durable: Contents,
     snapshot: Option<Snapshot>,
@@ -95,13 +97,20 @@ impl Contents {
 }
 
 impl Disk {
-    pub(crate) fn new(node: u64, seed: u64, trace: Trace, plant: Option<Plant>) -> Self {
+    pub(crate) fn new(
+        node: u64,
+        seed: u64,
+        lasting_delay: Duration,
+        trace: Trace,
+        plant: Option<Plant>,
+    ) -> Self {
         Self(Arc::new(Mutex::new(Inner {
             node,
             rng: SmallRng::seed_from_u64(seed),
             trace,
             plant,
             is_slow: false,
+            lasting_delay,
             durable: Contents::default(),
             snapshot: None,
             dirty: VecDeque::new(),
@@ -140,6 +149,10 @@ impl Disk {
         self.inner().is_slow = is_slow;
     }
 
+    pub(crate) fn is_slow(&self) -> bool {
+        self.inner().is_slow
+    }
+
     /// Returns how many writes were lost in crashes.
     pub(crate) fn lost(&self) -> u64 {
         self.inner().lost
@@ -159,7 +172,7 @@ impl Inner {
         } else {
             FLUSH_US
         };
-        Duration::from_micros(self.rng.random_range(range))
+        self.lasting_delay + Duration::from_micros(self.rng.random_range(range))
     }
 }
 

@@ -56,8 +56,8 @@ enum Fault {
     ChangeMembers,
 }
 
-/// Injects faults until `end`, and leaves them unrepaired.
-pub(crate) async fn inject(world: &mut World, seed: u64, end: Duration) {
+/// Injects faults until `end`, and leaves them unrepaired. Fails if a healthy majority makes no progress.
+pub(crate) async fn inject(world: &mut World, seed: u64, mut end: Duration) -> Result<(), String> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let kinds: Vec<Fault> =
         Fault::value_variants().iter().copied().filter(|_| rng.random_range(0..100) < 55).collect();
@@ -70,7 +70,14 @@ pub(crate) async fn inject(world: &mut World, seed: u64, end: Duration) {
         } else if let Some(fault) = kinds.choose(&mut rng) {
             inject_one(world, *fault, &mut rng).await;
         }
+        // Not after each fault, because faults must also happen during an election.
+        if rng.random_range(0..100) < 15 {
+            let began = world.elapsed();
+            world.demand_progress().await?;
+            end += world.elapsed() - began;
+        }
     }
+    world.demand_progress().await
 }
 
 async fn repair_something(world: &mut World, rng: &mut SmallRng) {
@@ -139,11 +146,13 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
                 world.network.cut(client, node);
             }
         }
-        Fault::BadWeather => world.network.set_weather(Weather {
-            lost: rng.random_range(0..150),
-            doubled: rng.random_range(0..100),
-            slow: rng.random_range(0..200),
-        }),
+        Fault::BadWeather => {
+            world.network.set_weather(Weather {
+                lost: rng.random_range(0..150),
+                doubled: rng.random_range(0..100),
+                slow: rng.random_range(0..200),
+            });
+        }
         Fault::SlowDisk => world.disk(node).set_slow(true),
         Fault::Snapshot => {
             if let Some(member) = world.network.member(node) {

@@ -12,7 +12,10 @@
 //!
 //! So the simulation cannot test sockets, real disks or several threads. The tests of `lock-node` and `lock-client` do.
 //!
-//! A [run](run()) has two parts. In the first part faults happen. In the second part everything is repaired, and the
+//! Each seed has lasting distances and speeds of disks (`site`), and a new connection costs three round trips.
+//!
+//! A [run](run()) has two parts. In the first part faults happen, and a majority that they have spared has to
+//! commit (`progress`). In the second part everything is repaired, and the
 //! cluster has to recover in bounded time. The checks are in `history` (what clients saw) and in `cluster/agreement` (all
 //! replicas are equal). Tests plant bugs ([`Plant`]) to prove that the checks find them.
 
@@ -24,9 +27,11 @@ mod faults;
 mod history;
 mod network;
 mod plan;
+mod progress;
 mod run;
 mod runtime;
 pub mod scenarios;
+mod site;
 mod trace;
 mod world;
 

@@ -14,7 +14,8 @@ use lock_sim::{Counts, Plan, Plant, Report, run};
 /// Simulates the lock cluster under faults, and checks what its clients see.
 ///
 /// Nodes crash and lose writes that were not flushed. They stop and continue, and are disconnected. Messages are lost,
-/// late or repeated. Disks are slow, clocks differ, clients die. Then everything is repaired, and the cluster has to
+/// late or repeated. Nodes are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
+/// talk has to make progress. Then everything is repaired, and the cluster has to
 /// recover. The same seed always gives the same run.
 #[derive(Debug, Parser)]
 #[command(

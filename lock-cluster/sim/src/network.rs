@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use crate::cluster::Member;
 use crate::runtime::{Scope, SimRt};
+use crate::site::Site;
 use crate::trace::Trace;
 
 /// Nodes by their ids, clients from 101.
@@ -37,6 +38,7 @@ struct Inner {
     trace: Trace,
     members: BTreeMap<Endpoint, Arc<Member>>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
+    site: Site,
     weather: Weather,
     has_streams: bool,
     messages: u64,
@@ -62,10 +64,12 @@ pub(crate) enum Step {
 }
 
 impl Network {
-    pub(crate) fn new(seed: u64, trace: Trace) -> Self {
+    pub(crate) fn new(seed: u64, site: Site, trace: Trace) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self(Arc::new(Mutex::new(Inner {
-            has_streams: rng.random_bool(0.5),
+            // At a distance, single requests would be much slower than real nodes are.
+            has_streams: !site.is_one_rack() || rng.random_bool(0.3),
+            site,
             rng,
             trace,
             members: BTreeMap::new(),
@@ -109,8 +113,18 @@ impl Network {
         self.inner().cut.clear();
     }
 
-    pub(crate) fn set_weather(&self, weather: Weather) {
-        self.inner().weather = weather;
+    pub(crate) fn is_cut(&self, from: Endpoint, to: Endpoint) -> bool {
+        self.inner().cut.contains(&(from, to))
+    }
+
+    /// Returns the weather before.
+    pub(crate) fn set_weather(&self, weather: Weather) -> Weather {
+        std::mem::replace(&mut self.inner().weather, weather)
+    }
+
+    /// See [`Site::request_delay`].
+    pub(crate) fn request_delay(&self) -> Duration {
+        self.inner().site.request_delay()
     }
 
     /// Whether nodes use streams, as real ones do, or single requests that can overtake each other. Random for each run.
@@ -158,7 +172,7 @@ impl Network {
             (true, 0) => REPEATED_DELAY_US,
             (true, _) => SLOW_DELAY_US,
         };
-        let delay_us = inner.rng.random_range(range);
+        let delay_us = inner.rng.random_range(range) + inner.site.round_trip(from, to).as_micros() as u64 / 2;
         inner.lost += u64::from(is_lost);
         let fate = if is_lost { 0 } else { delay_us };
         inner.trace.note(&[from, to, step as u64, kind.len() as u64, fate], || {

@@ -48,6 +48,8 @@ pub enum Plant {
     ForgetAnswersInSnapshots,
     /// The leader ends each session a second after it first holds a lock, despite its keep-alives.
     ExpireRegardless,
+    /// Each vote opens a new connection and may take 225 ms, and a heartbeat may take 100 ms.
+    LoopbackDeadlines,
 }
 
 impl std::fmt::Display for Plant {

@@ -14,6 +14,7 @@ use crate::faults;
 use crate::history::{self, Attempt, Observation, Verdict};
 use crate::plan::Plan;
 use crate::runtime::{SimRt, take_panics};
+use crate::site::Site;
 use crate::trace::Trace;
 use crate::world::{Counts, World};
 
@@ -56,10 +57,11 @@ pub fn run(plan: &Plan) -> Report {
 
 async fn simulate(plan: &Plan, trace: Trace) -> (Vec<String>, Counts) {
     let mut rng = SmallRng::seed_from_u64(!plan.seed);
-    let mut world = World::start_all(plan, trace).await;
-    faults::inject(&mut world, rng.random(), Duration::from_secs(plan.virtual_seconds)).await;
+    let mut world = World::start_all(plan, Site::random(plan), trace).await;
+    let progress = faults::inject(&mut world, rng.random(), Duration::from_secs(plan.virtual_seconds)).await;
     world.repair().await;
-    let mut violations = recover(&mut world, &mut rng).await;
+    let mut violations = Vec::from_iter(progress.err());
+    violations.extend(recover(&mut world, &mut rng).await);
     violations.extend(world.agreement.violations().into_iter().map(|what| format!("agreement: {what}")));
     let history = world.recorder.history();
     violations.extend(history::check(&history).into_iter().map(|what| format!("history: {what}")));
@@ -101,7 +103,7 @@ async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
         };
         world.statuses().into_iter().all(|status| counts(status) == 0)
     };
-    if !eventually(TTL_MAX + EXPIRY_MAX, is_empty).await {
+    if !eventually(TTL_MAX + EXPIRY_MAX + world.network.request_delay(), is_empty).await {
         missing.push(format!("liveness: sessions or locks remain: {:?}", world.statuses()));
     }
     let is_idle =

@@ -16,6 +16,7 @@ use crate::disk::Disk;
 use crate::network::{Endpoint, Network, Weather, name};
 use crate::plan::Plan;
 use crate::runtime::{Scope, SimRt, true_ns};
+use crate::site::Site;
 use crate::trace::Trace;
 
 /// The largest error of a clock, in millionths. Quartz clocks have an error of 100; a clock that is being corrected runs
@@ -58,16 +59,17 @@ pub(crate) fn node_id(url: &str) -> Endpoint {
 
 impl World {
     /// Starts all nodes and clients.
-    pub(crate) async fn start_all(plan: &Plan, trace: Trace) -> Self {
+    pub(crate) async fn start_all(plan: &Plan, site: Site, trace: Trace) -> Self {
+        trace.tell(format!("{site:?}"));
         let mut rng = SmallRng::seed_from_u64(plan.seed);
-        let network = Network::new(rng.random(), trace.clone());
+        let network = Network::new(rng.random(), site.clone(), trace.clone());
         let agreement = Agreement::new(trace.clone());
         let snapshot_every = rng.random_range(SNAPSHOT_EVERY);
         let machine = |id: u64| {
             let machine = Machine {
                 id,
                 members: (1..=plan.nodes).map(member).collect(),
-                disk: Disk::new(id, rng.random(), trace.clone(), plan.plant),
+                disk: Disk::new(id, rng.random(), site.flush(id), trace.clone(), plan.plant),
                 network: network.clone(),
                 agreement: agreement.clone(),
                 snapshot_every,
@@ -127,6 +129,11 @@ impl World {
     pub(crate) fn statuses(&self) -> Vec<ClusterStatus> {
         let running = self.scopes.keys().filter_map(|id| self.network.member(*id));
         running.map(|member| member.service().status()).collect()
+    }
+
+    /// Whether a node runs, and no fault slows it down.
+    pub(crate) fn is_healthy(&self, id: Endpoint) -> bool {
+        self.scopes.contains_key(&id) && !self.paused.contains(&id) && !self.disk(id).is_slow()
     }
 
     /// Returns the nodes that do not run.
@@ -231,7 +238,7 @@ impl World {
         counts
     }
 
-    fn count(&mut self, event: &'static str) {
+    pub(crate) fn count(&mut self, event: &'static str) {
         *self.counts.entry(event).or_default() += 1;
     }
 

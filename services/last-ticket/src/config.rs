@@ -7,7 +7,7 @@ use std::time::Duration;
 use boxoffice::PublicUrl;
 use clap::builder::{FalseyValueParser, PathBufValueParser};
 use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
-use lock_node::{Member, NodeConfig};
+use lock_node::{Member, NodeConfig, Timing};
 use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::{Strategy, default};
@@ -133,6 +133,11 @@ pub struct ShopConfig {
     /// How long a lock service keeps the locks of an instance that stopped responding, in milliseconds
     #[arg(long = "session-ttl-ms", env = "SESSION_TTL_MS", default_value = default::SESSION_TTL_MS, value_parser = ms(500..=300_000))]
     pub session_ttl: Duration,
+
+    /// The longest round trip between two members of the lock cluster, and the longest write to a disk, that you expect
+    /// (at most 2s). With a higher value, it takes longer to replace a failed leader
+    #[arg(long, env = "LOCK_NODE_MAX_ROUND_TRIP", value_name = "TIME", default_value = "300ms")]
+    pub max_round_trip: Timing,
 
     /// How long a purchase may be without progress before another instance continues it, in milliseconds
     #[arg(

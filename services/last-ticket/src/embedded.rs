@@ -33,13 +33,15 @@ impl EmbeddedMember {
         cluster: &mut LockArgs,
         shutdown: CancellationToken,
     ) -> anyhow::Result<Option<Self>> {
-        let Some(mut config) = args.into_config(service.enable_faults)? else { return Ok(None) };
+        let Some(mut setup) = args.into_setup(service.enable_faults)? else { return Ok(None) };
         // The member must not upgrade its data if the service is going to refuse its database.
         Db::check(&service.database_url, migrations).await?;
+        setup.host = Some(service.instance.clone());
+        let config = &mut setup.config;
         config.hosts = service.hosts.clone();
         cluster.fill_in(config.members.iter().map(Member::client_url).collect(), config.client_token.clone());
-        let (thread, host) = (OwnThread::start("lock-node")?, service.instance.clone());
-        let node = thread.runtime.spawn(async move { HostedNode::start_in(&host, config, &shutdown).await });
+        let thread = OwnThread::start("lock-node")?;
+        let node = thread.runtime.spawn(async move { HostedNode::start_from(setup, &shutdown).await });
         Ok(Some(Self { node: node.await??, _thread: thread }))
     }
 

@@ -87,7 +87,8 @@ pub(crate) const HELP: Help = Help {
         ("Other services", "--checkout-urls --inventory-urls --billing-urls --gateway-url --gateway-urls"),
         (
             "Locks",
-            "--strategy --lock-urls --lock-wait-ms --session-ttl-ms --lock-pass-on-ms --redis-url --etcd-urls --consul-url",
+            "--strategy --lock-urls --lock-wait-ms --session-ttl-ms --lock-pass-on-ms --max-round-trip \
+             --redis-url --etcd-urls --consul-url",
         ),
         ("Access", "--presenter-token-file --lock-client-token-file --no-faults --enable-faults"),
         (

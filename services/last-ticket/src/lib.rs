@@ -32,7 +32,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use futures::future::{BoxFuture, join_all};
 use guard::ShopRun;
-use lock_node::{HostedNode, NodeConfig};
+use lock_node::{HostedNode, NodeConfig, NodeSetup};
 use service_db::Db;
 use service_kit::{Running, Starting};
 use tokio::runtime::Handle;
@@ -130,8 +130,13 @@ impl Shop {
 
     async fn start_parts(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // At the same moment: a node that starts alone would warn that it cannot reach the others.
-        let starting =
-            nodes.iter().map(|node| HostedNode::start_among_all("last-ticket", node.clone(), &self.shutdown));
+        let starting = nodes.iter().map(|node| {
+            let mut setup = NodeSetup::new(node.clone());
+            setup.timing = config.max_round_trip;
+            setup.host = Some("last-ticket".to_owned());
+            setup.is_among_all = true;
+            HostedNode::start_from(setup, &self.shutdown)
+        });
         let mut started = Ok(());
         for (id, node) in (1..).zip(join_all(starting).await) {
             match node.with_context(|| format!("cannot start lock node {id}")) {

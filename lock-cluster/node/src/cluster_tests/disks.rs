@@ -183,7 +183,7 @@ async fn the_founder_of_a_cluster_that_grew_founds_no_second_one_on_an_empty_dis
     };
     let leader = cluster.leader().await;
     assert_ne!(leader, 0);
-    cluster.nodes[0] = Some(Node::start_with(alone, SNAPSHOT_EVERY, None).await.unwrap());
+    cluster.nodes[0] = Some(start_node(alone).await.unwrap());
     let led = found_within(LONG_ENOUGH, async || cluster.service(0).status().leader).await;
     assert_eq!(led, None, "it leads alone");
     assert_eq!(cluster.service(0).status().members, []);

@@ -115,7 +115,7 @@ async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next
     // A log of another cluster than the identity names is refused.
     let other = ClusterId::from_u128(7);
     fs::write(&file, format!("{without}cluster {other}\n")).unwrap();
-    let started = Node::start_with(cluster.config(0), SNAPSHOT_EVERY, None).await;
+    let started = start_node(cluster.config(0)).await;
     let error = format!("{:#}", started.err().expect("it does not start"));
     assert!(error.contains("belongs to cluster"), "{error}");
 }

@@ -12,8 +12,8 @@ async fn a_hosted_leader_hands_over_before_it_stops() {
     let mut cluster = Cluster::stopped(2);
     cluster.launch(1).await;
     // Without its timer, member 2 begins an election only if the leader asks for one.
-    let follower = cluster.node(1).consensus.raft().clone();
-    follower.runtime_config().tick(false);
+    let follower = cluster.node(1).consensus.clone();
+    follower.set_campaigning(false);
     let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
     let (http, url) = (service_kit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
     let term = eventually(SOON, "member 2 to follow member 1", async || {
@@ -23,10 +23,10 @@ async fn a_hosted_leader_hands_over_before_it_stops() {
     .await;
 
     let taking_over = async {
-        let wait = follower.wait(Some(2 * SOON));
+        let wait = follower.raft().wait(Some(2 * SOON));
         wait.metrics(|metrics| metrics.current_term > term, "member 2 begins an election").await.unwrap();
         // On a busy machine, the request for the vote can time out. The timer repeats it.
-        follower.runtime_config().tick(true);
+        follower.set_campaigning(true);
         wait.current_leader(2, "member 2 leads").await.unwrap();
     };
     let (stopped, ()) = tokio::join!(founder.stop(), taking_over);

@@ -29,7 +29,7 @@ use tempfile::TempDir;
 use testkit::{eventually, free_ports};
 use uuid::Uuid;
 
-use crate::{LockService, Member, Node, NodeConfig, Secret};
+use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 
 /// Longer than anything here takes, even on a loaded machine.
 const SOON: Duration = Duration::from_secs(30);
@@ -82,7 +82,7 @@ impl Cluster {
     }
 
     async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(Node::start_with(self.config(at), SNAPSHOT_EVERY, None).await.unwrap());
+        self.nodes[at] = Some(start_node(self.config(at)).await.unwrap());
     }
 
     /// Adds a new member with an empty disk as a voter.
@@ -173,6 +173,10 @@ impl Cluster {
         })
         .await;
     }
+}
+
+async fn start_node(config: NodeConfig) -> anyhow::Result<Node> {
+    Node::start_from(NodeSetup { snapshot_every: Some(SNAPSHOT_EVERY), ..NodeSetup::new(config) }).await
 }
 
 fn names(names: &[&str]) -> LockNames {

@@ -2,31 +2,22 @@
 
 use axum::Json;
 use axum::extract::State;
-use lock_api::{AddMember, Backup, ClusterStatus, LogTail, Restored};
-use serde::{Deserialize, Serialize};
+use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored};
+use serde::Deserialize;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::access::Admin;
 use super::{Api, ApiError};
 use crate::config::{ConfigError, Member};
-
-/// How a node sees the cluster, and where the node runs.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct NodeStatus {
-    #[serde(flatten)]
-    status: ClusterStatus,
-    /// The program that hosts this node; null if none has given its name.
-    #[schema(example = "inventory-1")]
-    hosted_by: Option<String>,
-}
 
 /// Show the cluster
 ///
 /// This node's own view, at once and without asking the others. A node without a leader answers, too.
 #[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
 pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
-    Json(NodeStatus { status: api.service.status(), hosted_by: api.host.as_deref().map(str::to_owned) })
+    let hosted_by = api.host.as_deref().map(str::to_owned);
+    Json(NodeStatus::new(api.service.status(), hosted_by, api.service.round_trips()))
 }
 
 /// Which entries to show beside the last ones.

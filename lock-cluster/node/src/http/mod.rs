@@ -42,6 +42,7 @@ use self::error::ApiError;
 use self::pipe::Pipes;
 use self::waiting::Waiting;
 use crate::service::LockService;
+use crate::slowness::DiskWatch;
 
 /// Requests in progress at once.
 const IN_FLIGHT_MAX: usize = 16_384;
@@ -103,13 +104,15 @@ fn instance(service: &LockService) -> String {
 }
 
 /// All routes of the client port.
-pub(crate) fn router(api: Api, faults: Faults) -> Router {
+pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
+    let timing = api.service.timing();
     let mut service = HttpService::new("lock-node", &instance(&api.service))
         .faults(faults)
         .in_flight_max(IN_FLIGHT_MAX)
         .ready_if("leader", api.service.clone(), |service| async move {
             service.is_led().then_some(()).ok_or("no leader is known")
-        });
+        })
+        .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     service.metrics = api.metrics.clone();
     service.router((routes(api), Document::openapi()))
 }

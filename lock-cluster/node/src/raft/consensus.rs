@@ -4,6 +4,7 @@
 //! be committed (openraft issue 2095), so its outcome is reported as unknown unless the entry was certainly not appended.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,11 +19,13 @@ use openraft::{Raft, ReadPolicy};
 
 use super::ids::{ClusterId, DiskId};
 use super::log::LogStore;
-use super::settings::{ELECTION_MS_MAX, settings};
+use super::settings::settings;
 use super::state_machine::StateMachine;
+use super::timers::Timers;
 use super::types::{Batch, Cfg, PeerNode, Position};
 use crate::config::{Addresses, Member};
 use crate::runtime::ServiceRt;
+use crate::timing::Timing;
 
 /// How long a read waits for a majority to confirm that this node still leads.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
@@ -30,7 +33,7 @@ const READ_DEADLINE: Duration = Duration::from_secs(2);
 const STOPPED_CHECK: Duration = Duration::from_millis(200);
 /// After so long without an answer from a majority, a leader should assume that it is cut off; and so should a follower
 /// that has heard from no leader.
-const OUT_OF_TOUCH: Duration = Duration::from_millis(3 * ELECTION_MS_MAX);
+const OUT_OF_TOUCH: Duration = Duration::from_millis(1_800);
 
 /// A proposed entry whose outcome is to come.
 pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteResult<Cfg<R>>>);
@@ -46,6 +49,11 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) removed: Arc<Mutex<Option<Position>>>,
     /// The members from this node's configuration.
     pub(super) configured: Arc<BTreeMap<u64, PeerNode>>,
+    pub(crate) timing: Timing,
+    /// Whether this node begins elections, see `timers.rs`.
+    pub(super) is_campaigning: Arc<AtomicBool>,
+    /// The last round trip to each member that answers, see `peer/standby.rs`.
+    pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     addresses: Addresses,
     /// For how long no leader has sent anything.
     silence: Arc<dyn Fn() -> Duration + Send + Sync>,
@@ -60,6 +68,9 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             changing: self.changing.clone(),
             removed: self.removed.clone(),
             configured: self.configured.clone(),
+            timing: self.timing,
+            is_campaigning: self.is_campaigning.clone(),
+            round_trips: self.round_trips.clone(),
             addresses: self.addresses,
             silence: self.silence.clone(),
         }
@@ -81,19 +92,41 @@ impl<R: ServiceRt> Consensus<R> {
         N: RaftNetworkFactory<Cfg<R>>,
         N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
     {
-        let raft = Raft::new(id, Arc::new(settings(snapshot_every)), network, log.clone(), machine).await?;
+        Self::start_with_timing(id, members, log, machine, network, snapshot_every, Timing::default()).await
+    }
+
+    pub(crate) async fn start_with_timing<N>(
+        id: u64,
+        members: &[Member],
+        log: LogStore<R>,
+        machine: StateMachine<R>,
+        network: N,
+        snapshot_every: u64,
+        timing: Timing,
+    ) -> anyhow::Result<Self>
+    where
+        N: RaftNetworkFactory<Cfg<R>>,
+        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
+    {
+        let raft =
+            Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
         // Waits for the library's first report. Before it, the log looks empty, and its record of disks as well.
         raft.with_raft_state(|_| ()).await?;
-        Ok(Self {
+        let consensus = Self {
             id,
             raft,
             log,
             changing: Arc::default(),
             removed: Arc::default(),
             configured: Arc::new(nodes(members)),
+            timing,
+            is_campaigning: Arc::new(AtomicBool::new(true)),
+            round_trips: Arc::default(),
             addresses: Addresses::Logged,
             silence: Arc::new(|| Duration::ZERO),
-        })
+        };
+        drop(R::spawn(Timers::new(consensus.clone()).run()));
+        Ok(consensus)
     }
 
     /// Sets how to find out for how long no leader has sent anything. The library does not know: it names the last leader
@@ -140,21 +173,18 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Whether this node leads and no majority has answered it for long.
     pub(crate) fn is_out_of_touch(&self) -> bool {
-        let is_overdue = self
-            .raft
-            .as_leader()
-            .is_ok_and(|leader| leader.last_quorum_acked().is_some_and(|at| R::since(at) > OUT_OF_TOUCH));
-        // A lone voter needs no answers, and the library never renews the time for it.
-        is_overdue && {
-            let metrics = self.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            metrics.membership_config.membership().voter_ids().any(|id| id != self.id)
-        }
+        let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
+        answered.is_some_and(|at| R::since(at) > self.timing.scale(OUT_OF_TOUCH)) && self.has_other_voters()
+    }
+
+    /// A lone voter needs no answers, and the library never renews the time of the last one for it.
+    pub(super) fn has_other_voters(&self) -> bool {
+        self.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id != self.id)
     }
 
     /// Whether no leader has sent anything for long. Without meaning on the leader itself.
     pub(super) fn is_left_alone(&self) -> bool {
-        (self.silence)() > OUT_OF_TOUCH
+        (self.silence)() > self.timing.scale(OUT_OF_TOUCH)
     }
 
     /// Gives an entry to the library. It is appended in this order and in `term`, whose clock it carries, or not at all.
@@ -186,7 +216,12 @@ impl<R: ServiceRt> Consensus<R> {
     /// Waits until this node has applied everything that was committed before the call, and a majority has confirmed that it
     /// still leads. A lease would be faster, and wrong on a node that was stopped for a while.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
-        match R::timeout(READ_DEADLINE, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+        // A read sends heartbeats, which would keep the followers from replacing this leader.
+        if self.is_out_of_touch() {
+            return Err(Reason::NoLeader.into());
+        }
+        let deadline = self.timing.scale(READ_DEADLINE);
+        match R::timeout(deadline, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 Err(self.elsewhere(&forward))

@@ -18,17 +18,8 @@ use crate::runtime::ServiceRt;
 impl<R: ServiceRt> Consensus<R> {
     /// Notes that this node is not part of the membership at this position.
     pub(crate) fn learn_removal(&self, position: Position) {
-        {
-            let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
-            *removed = (*removed).max(Some(position));
-        }
-        self.update_elections();
-    }
-
-    /// Allows this node to ask for votes, unless it was removed.
-    pub(crate) fn update_elections(&self) {
-        let removed = self.is_reported_removed(&self.raft.metrics().borrow_watched());
-        self.raft.runtime_config().elect(!removed);
+        let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
+        *removed = (*removed).max(Some(position));
     }
 
     /// Whether this node was a member and has been removed.
@@ -39,7 +30,7 @@ impl<R: ServiceRt> Consensus<R> {
             || self.is_reported_removed(metrics)
     }
 
-    fn is_reported_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
+    pub(super) fn is_reported_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
         let removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
         removed.is_some() && *removed > *metrics.membership_config.log_id()
     }
@@ -57,6 +48,14 @@ impl<R: ServiceRt> Consensus<R> {
         peers.extend(metrics.membership_config.membership().nodes().map(|(id, node)| (*id, node.clone())));
         peers.remove(&self.id);
         peers
+    }
+
+    /// The other members in this node's log; none if this node was removed.
+    pub(crate) fn other_members(&self) -> BTreeMap<u64, PeerNode> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.id);
+        others.filter(|_| !self.is_removed(&metrics)).map(|(id, node)| (*id, node.clone())).collect()
     }
 
     /// Asks for votes now, instead of after an election timeout: a new cluster has no leader.

@@ -20,7 +20,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics};
 
 use super::consensus::Consensus;
-use super::settings::ELECTION_MS_MAX;
+use super::settings::REQUEST_ENTRIES_MAX;
 use super::types::{Cfg, PeerNode, Position};
 use crate::config::Member;
 use crate::runtime::ServiceRt;
@@ -31,11 +31,11 @@ const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 const CATCH_UP_DEADLINE: Duration = Duration::from_secs(15);
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// How many entries a new voter may lack: as many as fit into one request.
-const ENTRIES_BEHIND_MAX: u64 = 200;
+const ENTRIES_BEHIND_MAX: u64 = REQUEST_ENTRIES_MAX;
 /// How long the library may take to report a change that it has made.
 const REPORT_DEADLINE: Duration = Duration::from_secs(1);
 /// A member that has not answered the leader for so long does not count.
-const ANSWERS_WITHIN: Duration = Duration::from_millis(2 * ELECTION_MS_MAX);
+const ANSWERS_WITHIN: Duration = Duration::from_millis(1_200);
 /// How long the other voters may take to answer before one is removed. Heartbeats ask ten times a second.
 const OTHERS_DEADLINE: Duration = Duration::from_secs(3);
 
@@ -84,7 +84,7 @@ impl<R: ServiceRt> Consensus<R> {
             if others.is_empty() {
                 return Err(Reason::LastMember.into());
             }
-            view.check_majority_answers(&others, ANSWERS_WITHIN)?;
+            view.check_majority_answers(&others, view.answers_within)?;
             Ok(Some(Change::RemoveVoters([id].into())))
         })
         .await
@@ -177,7 +177,7 @@ impl<R: ServiceRt> Consensus<R> {
                 return Ok(());
             }
             match view.check_majority_answers(&others, R::since(began)) {
-                Err(refused) if R::since(began) > OTHERS_DEADLINE => return Err(refused),
+                Err(refused) if R::since(began) > self.timing.scale(OTHERS_DEADLINE) => return Err(refused),
                 Err(_) => R::sleep(CHECK_EVERY).await,
                 Ok(()) => return Ok(()),
             }
@@ -216,13 +216,18 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     fn view(&self) -> View<R> {
-        View { id: self.id, metrics: self.raft.metrics().borrow_watched().clone() }
+        View {
+            id: self.id,
+            answers_within: self.timing.scale(ANSWERS_WITHIN),
+            metrics: self.raft.metrics().borrow_watched().clone(),
+        }
     }
 }
 
 /// What this node knows about the members, from the library's last report.
 pub(super) struct View<R: ServiceRt> {
     id: u64,
+    answers_within: Duration,
     pub(super) metrics: RaftMetrics<Cfg<R>>,
 }
 
@@ -276,7 +281,8 @@ impl<R: ServiceRt> View<R> {
     fn pending(&self) -> Problem {
         let needs = "the change of members needs a majority of the voters before and after it";
         let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
-        let silent: Vec<u64> = voters.into_iter().filter(|id| !self.answers(*id, ANSWERS_WITHIN)).collect();
+        let silent: Vec<u64> =
+            voters.into_iter().filter(|id| !self.answers(*id, self.answers_within)).collect();
         let detail = match silent.as_slice() {
             [] => format!("{needs}. The leader completes it as soon as it can"),
             silent => format!("{needs}. The members {silent:?} do not answer: start them again"),

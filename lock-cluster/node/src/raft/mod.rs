@@ -10,6 +10,7 @@
 //! | snapshots | [`snapshot`] |
 //! | a network | `peer`: encrypted connections to the other members |
 //! | settings | `settings` |
+//! | the times of heartbeats and elections | `timers` |
 //!
 //! `consensus` is the handle that the service uses. `membership` changes the members, `members` and `identity` make sure
 //! that a member keeps its disk and its cluster, and `status` and `tail` report. `hand_over` finds a successor for a
@@ -33,6 +34,7 @@ pub mod snapshot;
 mod state_machine;
 mod status;
 mod tail;
+mod timers;
 pub mod types;
 
 pub use commit_hold::{COMMIT_HELD, CommitHold};

@@ -1,6 +1,8 @@
 //! How this node sees the cluster, from the consensus library's last report, which is at most a heartbeat old.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
+use std::time::Duration;
 
 use lock_api::{ClusterStatus, MemberStatus, Replication, Role};
 use openraft::async_runtime::WatchReceiver;
@@ -43,6 +45,21 @@ impl<R: ServiceRt> Consensus<R> {
             requests_waiting: replica.waiting(),
             commands_queued,
         }
+    }
+
+    /// The last round trip to each member that answers.
+    pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
+        self.round_trips.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Notes the round trip to a member; `None` if it has not answered.
+    #[doc(hidden)] // Public only for the simulation.
+    pub fn set_round_trip(&self, member: u64, round_trip: Option<Duration>) {
+        let mut round_trips = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        match round_trip {
+            Some(round_trip) => round_trips.insert(member, round_trip),
+            None => round_trips.remove(&member),
+        };
     }
 
     fn role(&self, metrics: &RaftMetrics<Cfg<R>>) -> Role {

@@ -4,7 +4,7 @@
 //! must therefore continue above its old tokens. It learns of them from a backup, and from clients that remember the highest
 //! token they have seen. The counter can only be raised: doing so twice, or by mistake, is safe.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lock_api::{ClusterStatus, LogTail, Problem, Reason};
@@ -16,6 +16,7 @@ use super::{LockService, refused};
 use crate::config::Member;
 use crate::raft::Consensus;
 use crate::runtime::ServiceRt;
+use crate::timing::Timing;
 
 /// How far a restore goes above the backup's counter: more than a cluster grants in days at full speed. The lost cluster
 /// has granted an unknown number of tokens after the backup was made.
@@ -28,6 +29,15 @@ impl<R: ServiceRt> LockService<R> {
     /// This node's view of the cluster, at once and without asking the others.
     pub fn status(&self) -> ClusterStatus {
         self.inner.consensus.status(&self.inner.replica, self.inner.queue.len())
+    }
+
+    /// The last round trip to each member that answers.
+    pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
+        self.inner.consensus.round_trips()
+    }
+
+    pub(crate) fn timing(&self) -> Timing {
+        self.inner.consensus.timing
     }
 
     /// The end of this node's log, and some entries from the index `from` on.
@@ -104,11 +114,10 @@ impl<R: ServiceRt> LockService<R> {
 }
 
 /// Completes a change of members whose leader has died half-way. Until then the cluster needs the majorities of both the
-/// old and the new members for everything. Also keeps a removed node from asking for votes.
+/// old and the new members for everything.
 pub(super) async fn maintain_membership<R: ServiceRt>(consensus: Consensus<R>, stopped: CancellationToken) {
     while !stopped.is_cancelled() {
         consensus.finish_change().await;
-        consensus.update_elections();
         R::sleep(MEMBERSHIP_CHECK).await;
     }
 }

@@ -1,8 +1,12 @@
 //! Proposes the commands of the [queue](super::queue) as log entries, and answers their callers.
 //!
-//! Two entries are in progress at once. With one, a command that arrives during an fsync would wait for two.
+//! Each entry costs processor time, so commands should share entries. But a command should not wait
+//! for the round trip of another one. So a new entry needs one of two *slots*, and keeps it until it
+//! is committed, or for a few milliseconds at most. With near members, two entries are in progress
+//! at once; with distant members, many are.
 
 use std::mem::take;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,14 +17,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use super::queue::{Answer, Collector, NextEntry};
+use super::queue::{Answer, BATCH_COMMANDS_MAX, Collector, NextEntry};
 use crate::faults::{AfterCommit, NodeFaults};
 use crate::raft::{Batch, Consensus, Pending};
 use crate::replica::{BatchContent, ClusterClock};
 use crate::runtime::ServiceRt;
 
-/// Entries in progress at once. The [`Collector`] remembers one: the other is the one that it fills.
-const IN_FLIGHT: usize = 2;
+/// With one slot, a command that arrives during an fsync would wait for two.
+const SLOTS: usize = 2;
+/// How long an entry keeps its slot. Near members commit sooner.
+const SLOT_TIME_MAX: Duration = Duration::from_millis(8);
+/// The commands of all entries in progress. Further ones wait in the queue, which is limited, too.
+const COMMANDS_IN_PROGRESS_MAX: usize = 2 * BATCH_COMMANDS_MAX;
 /// After so long the outcome of an entry is reported as unknown. Longer than an election.
 const COMMIT_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -43,29 +51,36 @@ impl<R: ServiceRt> Batcher<R> {
     }
 
     pub(super) async fn run(mut self, stopped: CancellationToken) {
-        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT));
+        let slots = Arc::new(Semaphore::new(SLOTS));
+        let in_progress = Arc::new(Semaphore::new(COMMANDS_IN_PROGRESS_MAX));
         let mut next = NextEntry::default();
         loop {
             let filling = async {
-                let permit = in_flight.clone().acquire_owned().await.ok()?;
+                let slot = slots.clone().acquire_owned().await.ok()?;
+                // Room for a full entry, of which this one keeps what it needs.
+                let mut room =
+                    in_progress.clone().acquire_many_owned(BATCH_COMMANDS_MAX as u32).await.ok()?;
                 self.collector.fill::<R>(&mut next).await?;
-                Some(permit)
+                Some((slot, room.split(next.commands.len())))
             };
-            let Some(Some(permit)) = stopped.run_until_cancelled(filling).await else {
+            let Some(Some((slot, room))) = stopped.run_until_cancelled(filling).await else {
                 break;
             };
-            let NextEntry { commands, answers, .. } = take(&mut next);
+            let NextEntry { commands, answers, acquires, .. } = take(&mut next);
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
             let submitted = self.submit(commands).await;
             let (consensus, faults) = (self.consensus.clone(), self.faults.clone());
             let finish = async move {
-                let outcome = match submitted {
-                    Ok(pending) => R::timeout(COMMIT_DEADLINE, consensus.outcome(pending))
+                let mut committing = pin!(async { consensus.outcome(submitted?).await });
+                let early = R::timeout(SLOT_TIME_MAX, &mut committing).await;
+                drop(slot);
+                let outcome = match early {
+                    Ok(outcome) => outcome,
+                    Err(_) => R::timeout(consensus.timing.scale(COMMIT_DEADLINE), committing)
                         .await
                         .unwrap_or_else(|_| Err(Reason::OutcomeUnknown.into())),
-                    Err(error) => Err(error),
                 };
-                drop(permit);
+                drop((room, acquires));
                 answer(after_commit::<R>(&faults, outcome).await, answers);
             };
             drop(R::spawn(finish.instrument(span)));

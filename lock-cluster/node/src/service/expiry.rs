@@ -66,7 +66,8 @@ impl<R: ServiceRt> Expiry<R> {
         // The clock is set by the first entry of the term, which may not be applied yet.
         let Some(now) = self.clock.now(term) else { return };
         if self.led.replace(term) != Some(term) {
-            drop(R::spawn(abandon_unattended::<R>(self.replica.clone(), self.queue.clone())));
+            let within = self.consensus.timing.scale(REPEAT_WITHIN);
+            drop(R::spawn(abandon_unattended::<R>(self.replica.clone(), self.queue.clone(), within)));
         }
         let needed = self.replica.look(|state| {
             let due = state.next_deadline().is_some_and(|deadline| deadline <= now);
@@ -84,9 +85,9 @@ impl<R: ServiceRt> Expiry<R> {
 }
 
 /// Runs on a new leader: abandons the acquires of earlier leaders' clients that are not repeated here in time.
-async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>) {
+async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>, within: Duration) {
     let unattended = replica.unattended();
-    R::sleep(REPEAT_WITHIN).await;
+    R::sleep(within).await;
     for commands in unattended.chunks(BATCH) {
         // Without effect if this node does not lead any more: the next leader does the same.
         commands.iter().cloned().for_each(|abandon| queue.tell(abandon));

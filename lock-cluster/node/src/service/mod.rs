@@ -166,7 +166,7 @@ impl<R: ServiceRt> LockService<R> {
     async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
         self.inner.consensus.leading()?;
         let answered = self.inner.queue.ask(command, batching)?;
-        match R::timeout(PROPOSE_DEADLINE, answered).await {
+        match R::timeout(self.timing().scale(PROPOSE_DEADLINE), answered).await {
             Ok(Ok(answer)) => answer,
             // The batcher has stopped, or the command is still in progress.
             Ok(Err(_)) | Err(_) => Err(Reason::OutcomeUnknown.into()),
@@ -210,7 +210,9 @@ impl<R: ServiceRt> LockService<R> {
             Err(error) => Err(error),
         };
         match &acquired {
-            Err(error) if error.reason.outcome_unknown() => abandon.later::<R>(),
+            Err(error) if error.reason.outcome_unknown() => {
+                abandon.later::<R>(self.timing().scale(REPEAT_WITHIN))
+            }
             _ => abandon.disarm(),
         }
         if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &acquired {
@@ -226,7 +228,7 @@ impl<R: ServiceRt> LockService<R> {
         wait: WaitMs,
     ) -> Result<AcquireAnswer, Problem> {
         let began = R::now();
-        let wait_max = Duration::from_millis(wait.get()) + WAIT_GRACE;
+        let wait_max = Duration::from_millis(wait.get()) + self.timing().scale(WAIT_GRACE);
         loop {
             match R::timeout(CONTACT_CHECK, &mut *woken).await {
                 Ok(Ok(answer)) => return Ok(answer),
@@ -285,11 +287,11 @@ impl AbandonOnDrop {
     }
 
     /// The caller gets no decision: abandons the delivery only after the time for a repetition.
-    fn later<R: ServiceRt>(&mut self) {
+    fn later<R: ServiceRt>(&mut self, repeat_within: Duration) {
         self.armed = false;
         let (queue, abandon) = (self.queue.clone(), self.command());
         drop(R::spawn(async move {
-            R::sleep(REPEAT_WITHIN).await;
+            R::sleep(repeat_within).await;
             queue.tell(abandon);
         }));
     }

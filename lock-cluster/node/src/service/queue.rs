@@ -16,7 +16,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use lock_api::{Problem, Reason};
@@ -27,7 +27,7 @@ use crate::replica::Replica;
 use crate::runtime::ServiceRt;
 
 /// The most commands of one entry.
-const BATCH_COMMANDS_MAX: usize = 1_024;
+pub(super) const BATCH_COMMANDS_MAX: usize = 1_024;
 /// The size of one entry, roughly. It limits the frames between members, and how long one entry delays the next.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// How long a keep-alive may be delayed: a small part of the shortest time to live (500 ms).
@@ -119,8 +119,8 @@ impl Queue {
 pub(super) struct Collector {
     queue: mpsc::Receiver<Proposal>,
     replica: Arc<Replica>,
-    /// The acquires of the entry before, which may not be applied yet.
-    acquires_before: Vec<Command>,
+    /// The acquires of the entries in progress, which the state does not know yet.
+    acquires_before: Vec<Weak<Vec<Command>>>,
 }
 
 impl Collector {
@@ -147,7 +147,9 @@ impl Collector {
             }
         }
         let acquires = next.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
-        self.acquires_before = acquires.cloned().collect();
+        next.acquires = Arc::new(acquires.cloned().collect());
+        self.acquires_before.retain(|acquires| acquires.strong_count() > 0);
+        self.acquires_before.push(Arc::downgrade(&next.acquires));
         Some(())
     }
 
@@ -155,8 +157,9 @@ impl Collector {
     /// applied yet. If one of them has to wait for any lock, it counts as waiting for these.
     fn has_awaited_release(&self, commands: &[Command]) -> bool {
         self.replica.look(|state| {
-            let is_waiter_coming =
-                self.acquires_before.iter().chain(commands).any(|it| has_to_wait(state, it));
+            let has_waiter = |commands: &[Command]| commands.iter().any(|it| has_to_wait(state, it));
+            let mut before = self.acquires_before.iter().filter_map(Weak::upgrade);
+            let is_waiter_coming = has_waiter(commands) || before.any(|acquires| has_waiter(&acquires));
             commands.iter().any(|command| match *command {
                 Command::Release { session_id, acquire_id } => {
                     is_waiter_coming || !state.holds_without_waiters(session_id, acquire_id)
@@ -177,6 +180,8 @@ impl Collector {
 pub(super) struct NextEntry {
     pub(super) commands: Vec<Command>,
     pub(super) answers: Vec<Option<oneshot::Sender<Answer>>>,
+    /// The acquires among the commands. The [`Collector`] considers them until this is dropped.
+    pub(super) acquires: Arc<Vec<Command>>,
     bytes: usize,
     /// How long all of them may be delayed.
     delay_max: Duration,
@@ -184,7 +189,13 @@ pub(super) struct NextEntry {
 
 impl Default for NextEntry {
     fn default() -> Self {
-        Self { commands: Vec::new(), answers: Vec::new(), bytes: 0, delay_max: Duration::MAX }
+        Self {
+            commands: Vec::new(),
+            answers: Vec::new(),
+            acquires: Arc::default(),
+            bytes: 0,
+            delay_max: Duration::MAX,
+        }
     }
 }
 

@@ -38,7 +38,8 @@ impl Caller {
         Self { network, me, inner: Mutex::new((Nodes::new(urls), SmallRng::seed_from_u64(seed))) }
     }
 
-    /// Makes a call, repeated until there is an answer or `give_up` returns true. One node may take `time` to answer.
+    /// Makes a call, repeated until there is an answer or `give_up` returns true. One node may take `time` to answer,
+    /// and what the distance and the disks add.
     pub(crate) async fn call(
         &self,
         call: &Call,
@@ -78,7 +79,7 @@ impl Caller {
             let sent_at = local_time();
             let id = crate::world::node_id(&node);
             let reply = self.network.call((self.me, id), kind, serve.clone());
-            let reply = SimRt::timeout(time, reply).await.ok();
+            let reply = SimRt::timeout(time + self.network.request_delay(), reply).await.ok();
             let pause = {
                 let mut inner = self.inner();
                 let (nodes, rng) = &mut *inner;

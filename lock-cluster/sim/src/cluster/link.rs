@@ -1,12 +1,14 @@
 //! The consensus library's connections to other nodes, on the simulated network.
 //!
-//! Log entries are sent either over a stream, as between real nodes, or (in half of the runs) as single requests. Those can
+//! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single requests. Those can
 //! be late, repeated or out of order. That never happens with TCP, but the protocol must not depend on it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::Stream;
 use lock_node::raft::Cfg;
+use lock_node::raft::pace::RECONNECT_PAUSE;
 use lock_node::raft::types::{PeerNode, Snapshot, Vote};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
@@ -19,35 +21,66 @@ use openraft::{AnyError, AsyncRuntime, OptionalSend};
 use openraft_rt::Select2;
 
 use super::Member;
-use super::stream::{AppendResult, AppendStream};
-use crate::network::{Endpoint, Kind, Network};
+use super::spares::{Connection, Purpose, Spares};
+use super::stream::{AppendResult, AppendStream, unreachable};
+use crate::network::{Endpoint, Kind};
+use crate::plan::Plant;
 use crate::runtime::SimRt;
 
 type C = Cfg<SimRt>;
 
+/// Short, so that a late request is often overtaken by its repetition.
+const SINGLE_REQUEST_DEADLINE: Duration = Duration::from_millis(75);
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(2);
+/// The deadlines of [`Plant::LoopbackDeadlines`].
+const PLANTED_VOTE_DEADLINE: Duration = Duration::from_millis(225);
+const PLANTED_HEARTBEAT_DEADLINE: Duration = Duration::from_millis(100);
 
 /// Creates the connections of one node.
 pub(super) struct Links {
-    pub(super) network: Network,
-    pub(super) me: Endpoint,
+    pub(super) spares: BTreeMap<Endpoint, Spares>,
+    pub(super) plant: Option<Plant>,
 }
 
 impl RaftNetworkFactory<C> for Links {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _: &PeerNode) -> Link {
-        Link { network: self.network.clone(), way: (self.me, target) }
+        let has_loopback_deadlines = self.plant == Some(Plant::LoopbackDeadlines);
+        Link { spares: self.spares[&target].clone(), idle: None, has_loopback_deadlines }
     }
 }
 
 /// A connection to one node.
 pub(super) struct Link {
-    network: Network,
-    way: (Endpoint, Endpoint),
+    spares: Spares,
+    /// The connection of the last stream, if all its requests were answered.
+    idle: Option<Connection>,
+    has_loopback_deadlines: bool,
 }
 
 impl Link {
+    /// Makes a call that needs a connection first.
+    async fn connected<T>(
+        &self,
+        call: impl Future<Output = Result<T, RPCError<C>>> + Send,
+    ) -> Result<T, RPCError<C>> {
+        if self.has_loopback_deadlines {
+            let answer = SimRt::timeout(PLANTED_VOTE_DEADLINE, self.newly_connected(call)).await;
+            return answer.map_err(|_| unreachable("too late"))?;
+        }
+        let connection = self.spares.take(Purpose::Call).await.ok_or_else(|| unreachable("no connection"))?;
+        call.await.inspect(|_| self.spares.keep(Purpose::Call, connection))
+    }
+
+    async fn newly_connected<T>(
+        &self,
+        call: impl Future<Output = Result<T, RPCError<C>>> + Send,
+    ) -> Result<T, RPCError<C>> {
+        self.spares.connect().await.ok_or_else(|| unreachable("no connection"))?;
+        call.await
+    }
+
     async fn call<T, E>(
         &self,
         kind: Kind,
@@ -58,7 +91,7 @@ impl Link {
         T: Send + 'static,
         E: std::error::Error + Send + 'static,
     {
-        match SimRt::timeout(time, self.network.call(self.way, kind, serve)).await {
+        match SimRt::timeout(time, self.spares.network.call(self.spares.way, kind, serve)).await {
             Ok(Ok(answer)) => Ok(answer),
             // A node that stops closes its connections.
             Ok(Err(stopped)) => Err(RPCError::Network(NetworkError::new(&AnyError::error(stopped)))),
@@ -78,13 +111,26 @@ impl RaftNetworkV2<C> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
-        if !self.network.has_streams() {
+        if !self.spares.network.has_streams() {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            let stream = AppendStream::connect(self.network.clone(), self.way, input).await?;
-            let answers = futures::stream::unfold(stream, |mut stream| async move {
-                let answer = stream.next().await?;
+            if self.idle.is_none() {
+                self.idle = self.spares.take(Purpose::Append).await;
+            }
+            let Some(connection) = self.idle.take() else {
+                SimRt::sleep(RECONNECT_PAUSE).await;
+                return Err(unreachable("no connection"));
+            };
+            // Only the stream of a heartbeat knows its length.
+            let is_hurried = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
+            let Spares { network, way, .. } = &self.spares;
+            let stream = AppendStream::new(network.clone(), *way, input, connection, &mut self.idle);
+            let answers = futures::stream::unfold(stream, move |mut stream| async move {
+                let answer = match is_hurried {
+                    true => SimRt::timeout(PLANTED_HEARTBEAT_DEADLINE, stream.next()).await.ok()??,
+                    false => stream.next().await?,
+                };
                 Some((answer, stream))
             });
             Ok(Box::pin(answers) as BoxStream<'s, _>)
@@ -94,13 +140,13 @@ impl RaftNetworkV2<C> for Link {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.append_entries(rpc).await })
         };
-        self.call("append", option.soft_ttl(), serve).await
+        self.call("append", SINGLE_REQUEST_DEADLINE, serve).await
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
@@ -108,7 +154,7 @@ impl RaftNetworkV2<C> for Link {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.vote(rpc).await })
         };
-        self.call("vote", option.soft_ttl(), serve).await
+        self.connected(self.call("vote", option.hard_ttl(), serve)).await
     }
 
     async fn pre_vote(
@@ -120,7 +166,7 @@ impl RaftNetworkV2<C> for Link {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.pre_vote(rpc).await })
         };
-        self.call("pre-vote", option.soft_ttl(), serve).await
+        self.connected(self.call("pre-vote", option.hard_ttl(), serve)).await
     }
 
     async fn transfer_leader(
@@ -132,7 +178,7 @@ impl RaftNetworkV2<C> for Link {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.handle_transfer_leader(rpc).await.map_err(RaftError::<C>::Fatal) })
         };
-        self.call("transfer", option.soft_ttl(), serve).await
+        self.connected(self.call("transfer", option.hard_ttl(), serve)).await
     }
 
     async fn full_snapshot(
@@ -148,7 +194,7 @@ impl RaftNetworkV2<C> for Link {
                 raft.install_full_snapshot(vote, snapshot).await.map_err(RaftError::<C>::Fatal)
             })
         };
-        let sending = self.call("snapshot", TRANSFER_DEADLINE, serve);
+        let sending = self.newly_connected(self.call("snapshot", TRANSFER_DEADLINE, serve));
         match SimRt::select2(cancel, sending).await {
             Select2::First(closed) => Err(StreamingError::Closed(closed)),
             Select2::Second(Ok(response)) => Ok(response),

@@ -13,6 +13,7 @@ use openraft::{AsyncRuntime, Raft};
 
 use super::agreement::{Agreement, Witness};
 use super::link::Links;
+use super::spares::Spares;
 use crate::disk::Disk;
 use crate::network::{Endpoint, Network};
 use crate::plan::Plant;
@@ -43,6 +44,11 @@ impl Member {
     /// Does what a node does before it stops.
     pub(crate) async fn hand_over(&self) {
         self.consensus.hand_over(&self.service.status()).await;
+    }
+
+    /// The node then begins an election only if the leader asks for one.
+    pub(crate) fn stop_campaigning(&self) {
+        self.consensus.set_campaigning(false);
     }
 
     pub(crate) fn raft(&self) -> Raft<Cfg<SimRt>, StateMachine<SimRt>> {
@@ -80,10 +86,16 @@ impl Machine {
         let replica = Arc::new(Replica::observed(Box::new(witness)));
         let clock = Arc::new(ClusterClock::default());
         let machine = StateMachine::new(replica.clone(), clock.clone(), self.disk.snapshots());
-        let links = Links { network: self.network, me: self.id };
+        let others = self.members.iter().map(|member| member.id).filter(|id| *id != self.id);
+        let spares =
+            BTreeMap::from_iter(others.map(|id| (id, Spares::new(self.network.clone(), (self.id, id)))));
+        let links = Links { spares: spares.clone(), plant: self.plant };
         let consensus = Consensus::start(self.id, &self.members, log, machine, links, self.snapshot_every)
             .await
             .expect("a node starts with everything that a crash can leave on its disk");
+        for spares in spares.into_values() {
+            drop(SimRt::spawn(spares.stand_by(consensus.clone())));
+        }
         // The nodes do not ask each other first, because a simulated disk is never lost completely.
         if consensus.may_found().await.expect("it has just started") {
             let founded = consensus.found(ClusterId::from_u128(1), &BTreeMap::new()).await;

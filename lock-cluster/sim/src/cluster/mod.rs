@@ -3,6 +3,7 @@
 mod agreement;
 mod link;
 mod member;
+mod spares;
 mod stream;
 
 pub(crate) use agreement::Agreement;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use lock_node::ServiceRt as _;
-use lock_node::raft::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE, WINDOW};
+use lock_node::raft::pace::{STALL_DEADLINE, WINDOW};
 use lock_node::raft::{Cfg, CommitHold};
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
@@ -15,7 +15,7 @@ use openraft::{AnyError, AsyncRuntime};
 use openraft_rt::Select4;
 use tokio::sync::mpsc;
 
-use super::Member;
+use super::spares::Connection;
 use crate::network::{Endpoint, Network, Step};
 use crate::runtime::{Scope, SimRt, true_ns};
 
@@ -26,7 +26,11 @@ pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
 type Due<T> = (u64, T);
 
 /// The sending end.
-pub(super) struct AppendStream<S> {
+pub(super) struct AppendStream<'s, S> {
+    /// `None` when the stream has ended.
+    connection: Option<Connection>,
+    /// Receives the connection when all answers are in, for the next stream.
+    idle: &'s mut Option<Connection>,
     /// `None` when the library has nothing more to send.
     input: Option<S>,
     network: Network,
@@ -39,7 +43,8 @@ pub(super) struct AppendStream<S> {
     outstanding: usize,
     /// Requests from `input` that may become unnecessary.
     held: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
-    over: bool,
+    /// When the last answer came, or the last request after a time without any.
+    progress_at: <SimRt as AsyncRuntime>::Instant,
 }
 
 enum Progress {
@@ -49,35 +54,26 @@ enum Progress {
     Broken,
 }
 
-impl<S> AppendStream<S>
+impl<'s, S> AppendStream<'s, S>
 where
     S: Stream<Item = AppendEntriesRequest<C>> + Unpin + Send,
 {
-    pub(super) async fn connect(
+    pub(super) fn new(
         network: Network,
         way: (Endpoint, Endpoint),
         input: S,
-    ) -> Result<Self, RPCError<C>> {
+        connection: Connection,
+        idle: &'s mut Option<Connection>,
+    ) -> Self {
         let (up, uplink) = mpsc::unbounded_channel();
         let (downlink, down) = mpsc::unbounded_channel();
-        let ends = std::sync::Mutex::new(Some((uplink, downlink)));
-        let net = network.clone();
-        let accept = move |member: &Member| -> futures::future::BoxFuture<'static, ()> {
-            // A repeated handshake also opens only one connection.
-            let ends = ends.lock().ok().and_then(|mut ends| ends.take());
-            if let Some((uplink, downlink)) = ends {
-                let answers = OrderedSender::new(downlink, net.clone(), (way.1, way.0), Step::Answer);
-                let serving = serve(member.raft(), uplink, answers);
-                drop(Scope::spawn(Some(member.scope().clone()), serving));
-            }
-            Box::pin(async {})
-        };
-        let connecting = network.call(way, "connect", accept);
-        if SimRt::timeout(CONNECT_DEADLINE, connecting).await.is_err() {
-            SimRt::sleep(RECONNECT_PAUSE).await;
-            return Err(unreachable("no connection"));
+        if let Some(member) = connection.member() {
+            let answers = OrderedSender::new(downlink, network.clone(), (way.1, way.0), Step::Answer);
+            drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), uplink, answers)));
         }
-        Ok(Self {
+        Self {
+            connection: Some(connection),
+            idle,
             input: Some(input),
             up: Some(OrderedSender::new(up, network.clone(), way, Step::Call)),
             network,
@@ -86,24 +82,27 @@ where
             arriving: None,
             outstanding: 0,
             held: CommitHold::default(),
-            over: false,
-        })
+            progress_at: SimRt::now(),
+        }
     }
 
     /// Returns the next answer; `None` after the last one or an error.
     pub(super) async fn next(&mut self) -> Option<AppendResult> {
-        if self.over {
-            return None;
-        }
+        let connection = self.connection.take()?;
         loop {
             if self.input.is_none() && self.outstanding == 0 {
-                self.over = true;
+                *self.idle = Some(connection);
                 return None;
             }
             match self.progress().await {
                 Progress::Answer(answer) => {
                     self.outstanding -= 1;
-                    self.over = answer.is_err();
+                    self.progress_at = SimRt::now();
+                    match answer {
+                        Ok(_) => self.connection = Some(connection),
+                        Err(_) if self.outstanding == 0 => *self.idle = Some(connection),
+                        Err(_) => {}
+                    }
                     return Some(Ok(answer));
                 }
                 Progress::Request(None) => {
@@ -120,7 +119,6 @@ where
                     self.send(held);
                 }
                 Progress::Broken => {
-                    self.over = true;
                     return Some(Err(unreachable("the connection broke")));
                 }
             }
@@ -129,6 +127,9 @@ where
 
     fn send(&mut self, requests: impl IntoIterator<Item = AppendEntriesRequest<C>>) {
         for request in requests {
+            if self.outstanding == 0 {
+                self.progress_at = SimRt::now();
+            }
             self.outstanding += 1;
             if !self.up.as_mut().is_some_and(|up| up.send(request)) {
                 self.up = None;
@@ -138,7 +139,7 @@ where
 
     /// Handles answers before requests, as real connections do.
     async fn progress(&mut self) -> Progress {
-        let Self { input, network, way, down, arriving, outstanding, held, .. } = self;
+        let Self { input, network, way, down, arriving, outstanding, held, progress_at, .. } = self;
         let answer = arrival(down, arriving);
         let more = *outstanding < WINDOW;
         let request = async {
@@ -150,7 +151,7 @@ where
         let owed = *outstanding > 0;
         let stalled = async {
             match owed {
-                true => SimRt::sleep(STALL_DEADLINE).await,
+                true => SimRt::sleep_until(*progress_at + STALL_DEADLINE).await,
                 false => std::future::pending().await,
             }
         };
@@ -241,6 +242,6 @@ impl<T> OrderedSender<T> {
     }
 }
 
-fn unreachable(what: &str) -> RPCError<C> {
+pub(super) fn unreachable(what: &str) -> RPCError<C> {
     RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
 }

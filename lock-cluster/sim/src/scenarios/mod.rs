@@ -1,6 +1,7 @@
 //! Runs without random faults, in which one thing happens again and again while one promise is checked.
 
 mod batching;
+mod distance;
 mod elections;
 mod stop;
 
@@ -11,6 +12,7 @@ use lock_core::TtlMs;
 use openraft::AsyncRuntime;
 
 pub use batching::{hand_overs, keep_alives};
+pub use distance::{Distance, Loss, distance};
 pub use elections::{Elections, elections};
 pub use stop::{Mishap, Stop, stop_leader};
 
@@ -19,6 +21,7 @@ use crate::cluster::Member;
 use crate::network::Endpoint;
 use crate::plan::Plan;
 use crate::runtime::SimRt;
+use crate::site::Site;
 use crate::trace::Trace;
 use crate::world::World;
 
@@ -26,8 +29,12 @@ const STEP: Duration = Duration::from_millis(20);
 
 /// Starts nodes without clients, and waits for a leader.
 async fn start_nodes(seed: u64, nodes: u64) -> (World, Arc<Member>) {
+    start_nodes_at(Site::default(), seed, nodes).await
+}
+
+async fn start_nodes_at(site: Site, seed: u64, nodes: u64) -> (World, Arc<Member>) {
     let plan = Plan { nodes, clients: 0, ..Plan::new(seed) };
-    let world = World::start_all(&plan, Trace::new(false)).await;
+    let world = World::start_all(&plan, site, Trace::new(false)).await;
     loop {
         if let Some(leader) = world.leader() {
             return (world, leader);

@@ -41,7 +41,7 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
         let id = leader.id();
         let followers: Vec<_> = world.ids().filter(|other| *other != id).collect();
         for &follower in &followers {
-            world.network.member(follower).expect("it runs").raft().runtime_config().tick(false);
+            world.network.member(follower).expect("it runs").stop_campaigning();
         }
         match mishap {
             Mishap::Nothing => {}

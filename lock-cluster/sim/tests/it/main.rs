@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod distance;
 mod pinned;
 mod planted;
 mod repeat;

@@ -45,6 +45,11 @@ fn an_expiry_that_ignores_keep_alives_is_found_by_the_clients() {
 }
 
 #[test]
+fn deadlines_that_suit_only_loopback_are_found_while_faults_last() {
+    assert_found(Plant::LoopbackDeadlines, "progress", 20);
+}
+
+#[test]
 fn the_command_that_repeats_a_run_names_the_planted_bug() {
     let mut plan = Plan::new(7);
     assert!(!plan.replay_command().contains("plant"));

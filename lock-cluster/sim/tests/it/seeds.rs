@@ -24,6 +24,7 @@ fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     }
     // Without grants, the runs prove nothing.
     assert!(counts["grants"] > 20 * runs, "{runs} runs: {counts:?}");
+    assert!(counts["demands for progress"] >= runs, "{counts:?}");
     assert!(counts["windows of history explained"] > counts["windows of history skipped"], "{counts:?}");
 }
 

@@ -52,8 +52,8 @@ async fn main() -> anyhow::Result<()> {
 
     // The member cancels this token if it fails, for example because its disk is full.
     let shutdown = CancellationToken::new();
-    let member = match args.node.into_config(false)? {
-        Some(config) => Some(HostedNode::start(config, &shutdown).await?),
+    let member = match args.node.into_setup(false)? {
+        Some(setup) => Some(HostedNode::start_from(setup, &shutdown).await?),
         None => None,
     };
 

@@ -128,7 +128,8 @@ async fn converse<A: Future<Output = Answer>>(
             }
             // The service has stopped before: all calls in progress are being answered, and no other is taken.
             () = &mut closing, if open => open = false,
-            () = sleep_until(written_by), if !out.is_empty() => {
+            // In a block, so that the timer is made only if the write has to wait.
+            () = async { sleep_until(written_by).await }, if !out.is_empty() => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not read"));
             }
             _ = silence.tick() => {

@@ -32,6 +32,7 @@ use serde::de::DeserializeOwned;
 use super::device::{DeviceState, Flushed, LogDevice};
 use crate::faults::NodeFaults;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
+use crate::slowness::DiskWatch;
 
 const CHUNK_BYTES_MAX: usize = 4 << 20;
 const CHUNK_RECORDS_MAX: usize = 64 << 10;
@@ -44,12 +45,13 @@ const ENTRY_BYTES_MAX: u32 = 4 << 20;
 pub struct DiskLog {
     log: RaftLog<DiskTypes>,
     faults: NodeFaults,
+    pub(crate) watch: DiskWatch,
 }
 
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
-        Ok(Self { log: open(dir)?, faults })
+        Ok(Self { log: open(dir)?, faults, watch: DiskWatch::default() })
     }
 }
 
@@ -137,7 +139,9 @@ impl LogDevice for DiskLog {
     }
 
     fn flush(&mut self, done: Flushed) -> io::Result<()> {
-        self.log.flush(true, Some(OnFlush { done, delay: self.faults.append_delay() }))
+        self.watch.begin_write();
+        self.log
+            .flush(true, Some(OnFlush { done, watch: self.watch.clone(), delay: self.faults.append_delay() }))
     }
 }
 
@@ -164,15 +168,17 @@ impl Types for DiskTypes {
 /// Called on the writer thread after the fsync.
 pub(super) struct OnFlush {
     done: Flushed,
-    /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk does.
+    watch: DiskWatch,
+    /// The fault point `raft.append`. Flushes that wait together share the delay, as they share an fsync.
     delay: Option<Duration>,
 }
 
 impl Callback for OnFlush {
     fn send(self, result: io::Result<()>) {
         if let Some(delay) = self.delay {
-            std::thread::sleep(delay);
+            std::thread::sleep(delay.saturating_sub(self.watch.waiting().unwrap_or_default()));
         }
+        self.watch.end_write();
         (self.done)(result);
     }
 }

@@ -17,6 +17,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures::FutureExt as _;
 use lock_api::frame::{self, decode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,11 +26,13 @@ use snow::{Builder, HandshakeState, StatelessTransportState};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::delayed::Delayed;
 use crate::config::Secret;
+use crate::faults::NodeFaults;
 
-const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
+pub(super) const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 /// Both ends must have the same text. Change it when the messages between members change.
-const PROTOCOL: &[u8] = b"lock-node peers 9";
+pub(super) const PROTOCOL: &[u8] = b"lock-node peers 9";
 /// The largest frame: a request with a mebibyte of entries and one entry more, or a part of a snapshot.
 pub(super) const FRAME_BYTES_MAX: usize = 4 << 20;
 /// A public key and an authentication tag.
@@ -59,13 +62,22 @@ pub(super) struct Channel {
 
 impl Channel {
     /// Encrypts a connection that this node has opened.
-    pub(super) async fn open(stream: TcpStream, key: &Key) -> io::Result<Self> {
-        Self::over(stream, TcpStream::into_split, key, true).await
+    pub(super) async fn open(stream: TcpStream, key: &Key, faults: &NodeFaults) -> io::Result<Self> {
+        let split = |stream: TcpStream| {
+            let (reader, writer) = stream.into_split();
+            (Delayed::new(reader, faults.clone()), writer)
+        };
+        Self::over(stream, split, key, true).await
     }
 
     /// Encrypts a connection that this node has accepted.
     pub(super) async fn accept(stream: TcpStream, key: &Key) -> io::Result<Self> {
         Self::over(stream, TcpStream::into_split, key, false).await
+    }
+
+    /// Whether the other end has neither sent anything nor closed the connection.
+    pub(super) fn is_idle(&mut self) -> bool {
+        self.receiver.next().now_or_never().is_none()
     }
 
     pub(super) async fn over<S, R, W>(

@@ -1,12 +1,9 @@
 //! The sending end: what the consensus library calls to reach another member.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::select_ok;
-use futures::{FutureExt, Stream, StreamExt};
+use futures::{Stream, StreamExt};
 use lock_api::frame::decode;
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
@@ -16,61 +13,17 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::super::identity::Identity;
 use super::super::ids::DiskId;
 use super::super::types::{PeerNode, Position, Snapshot, Vote};
-use super::channel::{Channel, Key};
-use super::failure::{broken, late, unreachable};
-use super::hello::{Hello, Purpose, has_lost_its_disk, introduce};
+use super::channel::Channel;
+use super::failure::{broken, late, silent_for, unreachable};
+use super::hello::Purpose;
 use super::messages::{Answer, C, CHUNK_BYTES, Call, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use super::network::{Connection, Peer, PeerNetwork};
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE};
-use super::peers::Peers;
 use super::pump::{AppendResult, Pump};
-use crate::config::Addresses;
-use crate::faults::NodeFaults;
-
-/// Makes the links to the other members.
-#[derive(Clone)]
-pub(crate) struct PeerNetwork {
-    key: Key,
-    pub(super) identity: Arc<Identity>,
-    peers: Arc<Peers>,
-    faults: NodeFaults,
-    /// The members from this node's configuration.
-    configured: Arc<BTreeMap<u64, PeerNode>>,
-    addresses: Addresses,
-}
-
-impl PeerNetwork {
-    pub(crate) fn new(
-        key: Key,
-        identity: Arc<Identity>,
-        peers: Arc<Peers>,
-        faults: NodeFaults,
-        configured: BTreeMap<u64, PeerNode>,
-    ) -> Self {
-        Self { key, identity, peers, faults, configured: Arc::new(configured), addresses: Addresses::Logged }
-    }
-
-    /// Sets at which addresses the members are called.
-    pub(crate) fn with_addresses(self, addresses: Addresses) -> Self {
-        Self { addresses, ..self }
-    }
-
-    pub(super) fn link(&self, target: u64, node: &PeerNode) -> PeerLink {
-        let mut node = node.clone();
-        if self.addresses == Addresses::Configured
-            && let Some(configured) = self.configured.get(&target)
-        {
-            node.peer_addr.clone_from(&configured.peer_addr);
-        }
-        PeerLink { network: self.clone(), target, node, idle: None, connecting: None }
-    }
-}
 
 impl RaftNetworkFactory<C> for PeerNetwork {
     type Network = PeerLink;
@@ -80,125 +33,98 @@ impl RaftNetworkFactory<C> for PeerNetwork {
             // It was added just now. The disk that it has shown before may not be recorded: the member may have been
             // removed since, and come back under its id with another disk.
             self.peers.forget_disk(target);
+            self.close_spares(|hello| (hello.to, hello.purpose) == (target, Purpose::Append));
         }
-        self.link(target, node)
+        PeerLink { peer: self.peer(target, node), idle: None }
     }
 }
 
 /// One link to one member. The library makes several: for entries, heartbeats, votes and snapshots.
 pub(crate) struct PeerLink {
-    network: PeerNetwork,
-    target: u64,
-    /// What the log said of the member when the link was made.
-    node: PeerNode,
-    /// An append connection without a request in progress. For the library each heartbeat is a new stream; without
-    /// this, each would need a handshake.
+    peer: Peer,
+    /// An append connection without a request in progress. For the library each heartbeat is a new stream.
     idle: Option<Channel>,
-    /// An append connection that is being made.
-    connecting: Option<AbortOnDropHandle<io::Result<Channel>>>,
 }
 
-impl PeerLink {
-    async fn connect(&self, purpose: Purpose) -> io::Result<Channel> {
-        let connecting = timeout(CONNECT_DEADLINE, self.connect_to_any(purpose));
-        let connected = connecting.await.unwrap_or_else(|_| Err(late("connecting")));
-        match &connected {
-            Ok(_) => {}
-            Err(error) if has_lost_its_disk(error) => self.network.peers.expel(error.to_string()),
-            Err(error) if self.network.peers.problems.is_news(self.target, error) => {
-                tracing::warn!(peer.id = self.target, peer.addr = %self.node.peer_addr, %error, "cannot connect to a member");
+/// The answer to a call, and what the call has shown about the member.
+pub(super) struct Answered<T> {
+    pub(super) answer: T,
+    pub(super) disk: DiskId,
+    /// Without the time for a new connection.
+    pub(super) round_trip: Duration,
+}
+
+impl Peer {
+    /// Asks the member whether this node belongs to the cluster.
+    pub(super) async fn ask_status(&self, membership: Option<Position>) -> io::Result<Answered<PeerStatus>> {
+        let deadline = self.network.timing.scale(CONNECT_DEADLINE);
+        let answered = timeout(deadline, self.call(Call::Status(membership))).await;
+        match answered.map_err(|_| silent_for(deadline))?? {
+            Answered { answer: Answer::Status(answer), disk, round_trip } => {
+                Ok(Answered { answer, disk, round_trip })
             }
-            Err(_) => {}
+            other => Err(unexpected(other.answer)),
         }
-        connected
     }
 
-    /// Connects to the address in the log. All members may have moved while none was running, so the configured address is
-    /// tried, too; but only if the log records a disk. Without that record, a removed member that still runs at the
-    /// configured address could be mistaken for this one.
-    async fn connect_to_any(&self, purpose: Purpose) -> io::Result<Channel> {
-        let logged = self.connect_to(&self.node.peer_addr, purpose);
-        let configured = self.network.configured.get(&self.target).map(|node| &node.peer_addr);
-        let Some(configured) =
-            configured.filter(|addr| self.node.disk.is_some() && **addr != self.node.peer_addr)
-        else {
-            return logged.await;
-        };
-        let moved = async {
-            sleep(RECONNECT_PAUSE).await;
-            self.connect_to(configured, purpose).await
-        };
-        Ok(select_ok([logged.boxed(), moved.boxed()]).await?.0)
-    }
-
-    async fn connect_to(&self, addr: &str, purpose: Purpose) -> io::Result<Channel> {
-        let PeerNetwork { key, identity, peers, .. } = &self.network;
-        let stream = TcpStream::connect(addr).await?;
-        stream.set_nodelay(true)?;
-        let mut channel = Channel::open(stream, key).await?;
-        let (disk, membership) = peers.recorded(self.target);
-        let hello = Hello { from: identity.peer_id(), to: self.target, purpose, membership };
-        let disk = introduce(&mut channel, &hello, disk.or(self.node.disk)).await?;
-        peers.note_disk(self.target, disk);
-        Ok(channel)
-    }
-
-    /// An append connection. A separate task makes it, because the library waits for one heartbeat only, and on a busy
-    /// machine or a slow line the handshake takes longer.
-    async fn append_channel(&mut self) -> io::Result<Channel> {
-        let connecting = self.connecting.take().unwrap_or_else(|| {
-            let link = self.network.link(self.target, &self.node);
-            AbortOnDropHandle::new(tokio::spawn(async move { link.connect(Purpose::Append).await }))
-        });
-        // Kept in the link, because this future may be dropped.
-        let connected = self.connecting.insert(connecting).await;
-        self.connecting = None;
-        connected.unwrap_or_else(|stopped| Err(io::Error::other(stopped)))
-    }
-
-    /// Makes one call on a new connection.
-    async fn call(&self, call: Call, deadline: Duration) -> Result<Answer, RPCError<C>> {
-        let calling = async {
-            self.pass_faults().await;
-            let mut channel = self.connect(Purpose::Call).await.map_err(unreachable)?;
-            channel.sender.send(&call).await.map_err(broken)?;
-            channel.receiver.receive().await.map_err(broken)
-        };
-        timeout(deadline, calling).await.unwrap_or_else(|_| Err(unreachable(late("an answer"))))
-    }
-
-    /// Asks the member whether this node belongs to the cluster. The connection also shows the member's disk.
-    pub(super) async fn ask_status(
-        &self,
-        membership: Option<Position>,
-    ) -> Result<(DiskId, PeerStatus), RPCError<C>> {
-        let status = match self.call(Call::Status(membership), CONNECT_DEADLINE).await? {
-            Answer::Status(status) => status,
-            other => return Err(unexpected(other)),
-        };
-        let disk = self.network.peers.disks().get(&self.target).copied();
-        Ok((disk.ok_or_else(|| broken(io::Error::other("no disk was shown")))?, status))
-    }
-
-    async fn vote_call(&self, call: Call, option: &RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        match self.call(call, option.soft_ttl()).await? {
+    /// Has no deadline of its own: the library waits for a vote as long as the election lasts.
+    async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
+        match self.call(call).await.inspect_err(|error| self.report(error)).map_err(unreachable)?.answer {
             Answer::Vote(response) => Ok(response),
-            other => Err(unexpected(other)),
+            other => Err(unreachable(unexpected(other))),
         }
     }
 
-    /// With the fault point `raft.peer/<id>` armed, nothing happens until the caller has waited long enough.
+    async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
+        self.pass_faults().await;
+        if let Ok(answered) = self.call_over(self.connection(Purpose::Call).await?, &call).await {
+            return Ok(answered);
+        }
+        // A spare can have ended unnoticed: the member's machine was restarted, or it runs a version
+        // before 0.6, which closes the connection after one call. Each call is safe to repeat.
+        self.close_spares();
+        self.call_over(self.connection(Purpose::Call).await?, &call).await
+    }
+
+    async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
+        let sent_at = Instant::now();
+        connection.channel.sender.send(call).await?;
+        let answer = connection.channel.receiver.receive().await?;
+        let answered = Answered { answer, disk: connection.disk, round_trip: sent_at.elapsed() };
+        self.keep(connection);
+        Ok(answered)
+    }
+
+    /// Waits while the fault point `raft.peer/<id>` is armed.
     async fn pass_faults(&self) {
-        if !self.network.faults.reaches(self.target) || !self.network.faults.hears(self.target) {
-            std::future::pending::<()>().await;
+        while !self.network.faults.reaches(self.id) || !self.network.faults.hears(self.id) {
+            sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
+    async fn append_channel(&self) -> Result<Channel, RPCError<C>> {
+        match self.connection(Purpose::Append).await {
+            Ok(Connection { channel, disk, .. }) => {
+                self.network.peers.note_disk(self.id, disk);
+                Ok(channel)
+            }
+            Err(error) => {
+                self.report(&error);
+                // The library pauses only when it has taken a request from its input, which it has not yet. Without this
+                // pause it would try thousands of times a second to reach a member that is down.
+                sleep(RECONNECT_PAUSE).await;
+                Err(unreachable(error))
+            }
         }
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotAnswer> {
-        timeout(CONNECT_DEADLINE, self.pass_faults()).await.map_err(|_| late("connecting"))?;
-        let Channel { mut sender, mut receiver } = self.connect(Purpose::Snapshot).await?;
+        let stall = self.network.timing.scale(STALL_DEADLINE);
+        timeout(stall, self.pass_faults()).await.map_err(|_| late("connecting"))?;
+        let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
+        let Channel { mut sender, mut receiver } = connection.channel;
         let Snapshot { meta, snapshot: state } = snapshot;
-        tracing::info!(peer.id = self.target, bytes = state.len(), "sending a snapshot to a member");
+        tracing::info!(peer.id = self.id, bytes = state.len(), "sending a snapshot to a member");
         sender.put(&SnapshotHeader {
             vote,
             last: meta.last_log_id,
@@ -207,11 +133,11 @@ impl PeerLink {
         })?;
         for chunk in state.chunks(CHUNK_BYTES) {
             sender.put_raw(chunk)?;
-            timeout(STALL_DEADLINE, sender.write_all()).await.map_err(|_| late("sending a snapshot"))??;
+            timeout(stall, sender.write_all()).await.map_err(|_| late("sending a snapshot"))??;
         }
         sender.write_all().await?;
         loop {
-            let frame = timeout(STALL_DEADLINE, receiver.expect()).await;
+            let frame = timeout(stall, receiver.expect()).await;
             let frame = frame.map_err(|_| late("installing a snapshot"))??;
             if !frame.is_empty() {
                 return decode(&frame);
@@ -232,21 +158,12 @@ impl RaftNetworkV2<C> for PeerLink {
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let connected = match self.idle.take() {
-                Some(channel) => Ok(channel),
-                None => self.append_channel().await,
+            let channel = match self.idle.take() {
+                Some(channel) => channel,
+                None => self.peer.append_channel().await?,
             };
-            let channel = match connected {
-                Ok(channel) => channel,
-                Err(error) => {
-                    // The library pauses only when it has taken a request from `input`, which it has not yet. Without this
-                    // pause it would try thousands of times a second to reach a member that is down.
-                    sleep(RECONNECT_PAUSE).await;
-                    return Err(unreachable(error));
-                }
-            };
-            let faults = self.network.faults.clone();
-            let pump = Pump::new(input, channel, &mut self.idle, self.target, faults);
+            let PeerNetwork { faults, timing, .. } = &self.peer.network;
+            let pump = Pump::new(input, channel, &mut self.idle, self.peer.id, faults.clone(), *timing);
             let answers = futures::stream::unfold(pump, |mut pump| async move {
                 let answer = pump.next().await?;
                 Some((answer, pump))
@@ -271,26 +188,22 @@ impl RaftNetworkV2<C> for PeerLink {
         }
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.vote_call(Call::Vote(rpc), &option).await
+    async fn vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.ask_vote(Call::Vote(rpc)).await
     }
 
-    async fn pre_vote(
-        &mut self,
-        rpc: VoteRequest<C>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.vote_call(Call::PreVote(rpc), &option).await
+    async fn pre_vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.ask_vote(Call::PreVote(rpc)).await
     }
 
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        match self.call(Call::TransferLeader(req), option.soft_ttl()).await? {
+        match self.peer.call(Call::TransferLeader(req)).await.map_err(unreachable)?.answer {
             Answer::LeaderTransferred => Ok(Ok(())),
-            other => Err(unexpected(other)),
+            other => Err(unreachable(unexpected(other))),
         }
     }
 
@@ -305,7 +218,7 @@ impl RaftNetworkV2<C> for PeerLink {
         let failed = |error: io::Error| StreamingError::Unreachable(Unreachable::new(&error));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot) => match sent {
+            sent = self.peer.send_snapshot(vote, snapshot) => match sent {
                 Ok(SnapshotAnswer::Done(vote)) => Ok(SnapshotResponse::new(vote)),
                 Ok(SnapshotAnswer::Failed(why)) => Err(failed(io::Error::other(why))),
                 Err(error) => Err(failed(error)),
@@ -314,12 +227,12 @@ impl RaftNetworkV2<C> for PeerLink {
     }
 }
 
-fn unexpected(answer: Answer) -> RPCError<C> {
+fn unexpected(answer: Answer) -> io::Error {
     let why = match answer {
         Answer::Failed(why) => why,
         Answer::Vote(_) | Answer::LeaderTransferred | Answer::Status(_) => {
             "the peer sent the answer to another call".to_owned()
         }
     };
-    unreachable(io::Error::other(why))
+    io::Error::other(why)
 }

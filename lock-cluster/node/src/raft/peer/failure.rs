@@ -1,13 +1,24 @@
 //! Reports a failed connection to the consensus library. The kind of error decides when the library tries again.
 
 use std::io;
+use std::time::Duration;
 
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 
 use super::messages::C;
+use crate::timing::SETTING;
 
 pub(super) fn late(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"))
+}
+
+pub(super) fn silent_for(time: Duration) -> io::Error {
+    let why = format!(
+        "it has not answered for {} ms, so it is frozen, cut off or very far away. If it is far away, raise {SETTING} \
+         on all members",
+        time.as_millis()
+    );
+    io::Error::new(io::ErrorKind::TimedOut, why)
 }
 
 /// The library waits a while before it tries again.

@@ -17,7 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::super::consensus::Consensus;
 use super::super::ids::{ClusterId, DiskId};
-use super::client::PeerNetwork;
+use super::client::Answered;
+use super::network::PeerNetwork;
 use super::peers::Peers;
 use crate::runtime::Tokio;
 
@@ -25,6 +26,8 @@ use crate::runtime::Tokio;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// How long a founder without others waits for a leader, which would connect ten times a second.
 const LEADER_WAIT: Duration = Duration::from_millis(500);
+/// The same if that leader may be on another machine: a failed try and a new connection.
+const FAR_LEADER_WAIT: Duration = Duration::from_secs(2);
 /// How often a node logs what it waits for.
 const LOG_EVERY: Duration = Duration::from_secs(5);
 /// How often a node checks whether it has to ask the others, or to record a disk.
@@ -39,6 +42,8 @@ pub(crate) struct Founding {
     pub(crate) peers: std::sync::Arc<Peers>,
     /// Whether this node may found a cluster.
     pub(crate) bootstrap: bool,
+    /// Whether only this machine can reach the peer port.
+    pub(crate) is_on_loopback: bool,
 }
 
 impl Founding {
@@ -61,7 +66,7 @@ impl Founding {
                 let me = self.network.identity.peer_id();
                 disks.insert(me.member, me.disk);
                 self.consensus.record_disks(&disks).await;
-            } else if !has_asked || self.peers.silence() > SILENCE {
+            } else if !has_asked || self.peers.silence() > self.network.timing.scale(SILENCE) {
                 has_asked = true;
                 self.ask_all().await;
             }
@@ -70,7 +75,7 @@ impl Founding {
                 tracing::warn!(
                     cluster.id = ?self.network.identity.cluster(),
                     "this node has nothing of the cluster's log, and waits for its leader. If it is a new member, add it \
-                     (lockctl members add); if there is no such cluster, stop it and empty its data directory"
+                     (lockctl members add). Otherwise, check that the other members run, and read their logs"
                 );
             }
             sleep(CHECK_EVERY).await;
@@ -90,13 +95,15 @@ impl Founding {
         let began = Instant::now();
         let mut logged = began;
         let others = self.consensus.peers();
+        let leader_wait =
+            self.network.timing.scale(if self.is_on_loopback { LEADER_WAIT } else { FAR_LEADER_WAIT });
         loop {
             let answers = self.ask_all().await;
             if answers.values().any(|(_, has_cluster)| *has_cluster) || self.peers.had_leader() {
                 return;
             }
             let missing: Vec<u64> = others.keys().filter(|id| !answers.contains_key(id)).copied().collect();
-            if missing.is_empty() && (!others.is_empty() || began.elapsed() >= LEADER_WAIT) {
+            if missing.is_empty() && (!others.is_empty() || began.elapsed() >= leader_wait) {
                 let disks = answers.into_iter().map(|(id, (disk, _))| (id, disk)).collect();
                 if let Err(error) = self.found(disks).await {
                     tracing::error!(%error, "the cluster was not founded");
@@ -107,8 +114,8 @@ impl Founding {
                 logged = Instant::now();
                 tracing::warn!(
                     ?missing,
-                    "the cluster is founded when all members have answered. Start the missing ones, or remove them from \
-                     --member on all nodes"
+                    "the cluster is founded when all members have answered. Check that the missing ones run, and that this \
+                     node can reach their addresses in --member"
                 );
             }
             sleep(ASK_EVERY).await;
@@ -130,7 +137,9 @@ impl Founding {
     async fn ask_all(&self) -> BTreeMap<u64, (DiskId, bool)> {
         let membership = self.consensus.membership_position();
         let asking = self.consensus.peers().into_iter().map(|(id, node)| async move {
-            let (disk, status) = self.network.link(id, &node).ask_status(membership).await.ok()?;
+            let peer = self.network.peer(id, &node);
+            let answered = peer.ask_status(membership).await.inspect_err(|error| peer.report(error));
+            let Answered { answer: status, disk, .. } = answered.ok()?;
             if let Some(by) = status.removed {
                 self.consensus.learn_removal(by);
             }

@@ -43,9 +43,9 @@ pub(super) struct Hello {
 
 /// The answer. A refusal ends the connection.
 #[derive(Serialize, Deserialize)]
-struct Welcome {
-    disk: DiskId,
-    refusal: Option<Refusal>,
+pub(super) struct Welcome {
+    pub(super) disk: DiskId,
+    pub(super) refusal: Option<Refusal>,
 }
 
 /// Why a node was refused.
@@ -102,8 +102,19 @@ pub(super) async fn receive(
     recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
 ) -> io::Result<Result<Hello, Refusal>> {
     let hello: Hello = channel.receiver.receive().await?;
+    let refusal = refusal(&hello, me, recorded);
+    channel.sender.send(&Welcome { disk: me.disk, refusal }).await?;
+    Ok(refusal.map_or(Ok(hello), Err))
+}
+
+/// Returns why the sender of this hello must be refused, if it must.
+pub(super) fn refusal(
+    hello: &Hello,
+    me: PeerId,
+    recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
+) -> Option<Refusal> {
     let from = hello.from;
-    let refusal = match (from.cluster, me.cluster) {
+    match (from.cluster, me.cluster) {
         _ if hello.to != me.member => Some(Refusal::OtherMember),
         (Some(opening), Some(accepting)) if opening != accepting => {
             Some(Refusal::OtherCluster { opening, accepting })
@@ -111,9 +122,7 @@ pub(super) async fn receive(
         _ => recorded(from.member, hello.membership)
             .filter(|recorded| *recorded != from.disk)
             .map(|_| Refusal::LostDisk),
-    };
-    channel.sender.send(&Welcome { disk: me.disk, refusal }).await?;
-    Ok(refusal.map_or(Ok(hello), Err))
+    }
 }
 
 #[cfg(test)]

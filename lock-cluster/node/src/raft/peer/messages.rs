@@ -1,7 +1,9 @@
 //! What members send to each other on call and snapshot connections. Append connections carry the library's own requests
 //! and results, one per frame. An empty frame is a sign of life.
 
-use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use std::io;
+
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 
 use super::super::types::{Cfg, Membership, Position, Vote};
@@ -14,7 +16,21 @@ pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The largest state that is accepted from a peer.
 pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
 
-/// The request on a call connection.
+/// Refuses a request that has the vote of one term and the commit position of a later one.
+///
+/// Our version of the library can make such a request when a leader is elected again while its old
+/// stream still runs (openraft issue 2245). A follower of the old term would then commit entries
+/// that were replaced. Both ends check, because the other one may run an earlier release.
+pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
+    match request.leader_commit {
+        Some(commit) if commit.leader_id.term > request.vote.leader_id.term => {
+            Err(io::Error::new(io::ErrorKind::InvalidData, "a request has the commit of a later term"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A request on a call connection.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Call {
     Vote(VoteRequest<C>),

@@ -4,10 +4,13 @@
 //! follows are length-delimited frames, and their answers in the same order:
 //!
 //! * **append** connections carry `AppendEntries`. The leader keeps one to each follower for entries and one for
-//!   heartbeats, so that a heartbeat never waits behind a megabyte of log. Up to 64 requests are sent before the first
+//!   heartbeats, so that a heartbeat never waits behind a megabyte of log. Many requests are sent before the first
 //!   answer is back; the library's default would wait for each.
-//! * **call** connections carry one vote, pre-vote, leader transfer or question about the membership (`founding`).
+//! * **call** connections carry votes, pre-votes, leader transfers and questions about the membership (`founding`),
+//!   one at a time.
 //! * **snapshot** connections carry a header, the state in parts, and one answer.
+//!
+//! `network` opens the connections, and `standby` keeps some ready for the next election.
 //!
 //! A peer may be slow, dead, stopped or hostile. So frames have a maximal size, which is checked before memory is
 //! allocated; connecting, each write, each answer and each silence have a deadline; and connections that have not proved to
@@ -18,21 +21,29 @@
 
 mod channel;
 mod client;
+mod delayed;
 mod failure;
 mod founding;
 mod hello;
 mod messages;
+mod network;
 pub mod pace;
 mod peers;
 mod pump;
+#[cfg(test)]
+mod reuse_tests;
 mod server;
 #[cfg(test)]
 mod slow_line_tests;
+mod standby;
 #[cfg(test)]
 mod test_support;
+#[cfg(test)]
+mod wire_tests;
 
 pub(crate) use channel::Key;
-pub(crate) use client::PeerNetwork;
 pub(crate) use founding::Founding;
+pub(crate) use network::PeerNetwork;
 pub(crate) use peers::Peers;
 pub(crate) use server::PeerPort;
+pub(crate) use standby::stand_by;

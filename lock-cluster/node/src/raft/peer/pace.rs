@@ -1,17 +1,23 @@
 //! Limits and deadlines of the links between members. The simulation's links have the same.
+//!
+//! The deadlines are those of the default [`Timing`](crate::Timing), and grow with it.
 
 use std::time::Duration;
 
 /// Requests to one follower without an answer. Together with their size it limits what a slow follower costs the leader.
-pub const WINDOW: usize = 64;
-/// Connecting and the handshake together.
-pub const CONNECT_DEADLINE: Duration = Duration::from_millis(1_000);
+pub const WINDOW: usize = 256;
+/// Connecting and the handshake together: three round trips, and time for TCP to repeat a lost packet.
+pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
+/// The connections that a member keeps ready to each other one, for calls and again for entries.
+pub const SPARES: usize = 2;
+/// How often a member measures its round trip to each other one, and replaces used spares.
+pub const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// From a failed connection for entries to the next try. Short, because a member that comes back must be contacted by its leader
 /// before it asks for votes.
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection may make no progress while a byte waits to be written or an answer is to come.
 pub const STALL_DEADLINE: Duration = Duration::from_secs(2);
-/// How often a silent append connection sends an empty frame.
+/// How often a silent connection sends an empty frame.
 pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
-/// After so much silence the receiving end closes an append connection: more than two signs of life.
+/// After so much silence the receiving end closes a connection: more than two signs of life.
 pub(super) const IDLE_DEADLINE: Duration = Duration::from_secs(25);

@@ -81,7 +81,6 @@ impl Peers {
     }
 
     pub(super) fn note_disk(&self, member: u64, disk: DiskId) {
-        self.problems.end(member);
         self.disks.lock().unwrap_or_else(PoisonError::into_inner).insert(member, disk);
     }
 
@@ -142,7 +141,7 @@ impl Problems {
     }
 
     /// The member is connected.
-    fn end(&self, member: u64) {
+    pub(super) fn end(&self, member: u64) {
         if self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&member).is_some() {
             tracing::info!(peer.id = member, "a member is connected again");
         }

@@ -10,6 +10,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use lock_api::frame::decode;
@@ -20,10 +21,11 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::super::commit_hold::CommitHold;
 use super::channel::Channel;
 use super::failure::{broken, late, unreachable};
-use super::messages::C;
+use super::messages::{C, check_terms};
 use super::pace::{SIGN_OF_LIFE, STALL_DEADLINE, WINDOW};
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
+use crate::timing::Timing;
 
 pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
 
@@ -42,7 +44,9 @@ pub(super) struct Pump<'s, S> {
     outstanding: usize,
     /// Holds back a commit without entries for a moment: see `commit_hold.rs`.
     held: CommitHold<Tokio, Instant>,
+    /// When the follower has last made progress, or the connection was last idle.
     last_step: Instant,
+    stall_deadline: Duration,
     timer: Pin<Box<Sleep>>,
 }
 
@@ -60,6 +64,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
         idle: &'s mut Option<Channel>,
         target: u64,
         faults: NodeFaults,
+        timing: Timing,
     ) -> Self {
         Self {
             channel: Some(channel),
@@ -70,6 +75,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             outstanding: 0,
             held: CommitHold::default(),
             last_step: Instant::now(),
+            stall_deadline: timing.scale(STALL_DEADLINE),
             timer: Box::pin(sleep(STALL_DEADLINE)),
         }
     }
@@ -83,24 +89,35 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
                 *self.idle = Some(channel);
                 return None;
             }
+            let was_waiting = self.is_waiting(&channel);
             let step = self.step(&mut channel).await;
-            if !matches!(step, Ok(Step::Timer)) {
+            let is_progress = match step {
+                Ok(Step::Answer(_)) => true,
+                // A socket accepts a small write even if the network is cut.
+                Ok(Step::Wrote) => channel.sender.waiting() > 0,
+                Ok(Step::Request(_)) => !was_waiting,
+                Ok(Step::Timer) | Err(_) => false,
+            };
+            if is_progress {
                 self.last_step = Instant::now();
             }
             let done = match step {
                 Ok(Step::Answer(Some(frame))) if self.outstanding > 0 => {
                     self.outstanding -= 1;
                     let answer = decode::<StreamAppendResult<C>>(&frame);
-                    // After a conflict or a higher vote the follower does not read any more.
-                    if matches!(answer, Ok(Ok(_))) {
-                        self.channel = Some(channel);
+                    match answer {
+                        Ok(Ok(_)) => self.channel = Some(channel),
+                        // A refusal ends the stream. A new leader may get several while it searches
+                        // for the end of the follower's log, so it keeps the connection.
+                        Ok(Err(_)) if !self.is_waiting(&channel) => *self.idle = Some(channel),
+                        _ => {}
                     }
                     return Some(answer.map_err(broken));
                 }
                 Ok(Step::Answer(_)) => Err(broken(io::ErrorKind::ConnectionAborted.into())),
                 Ok(Step::Wrote) => Ok(()),
                 Ok(Step::Request(Some(request))) => {
-                    let ready = self.held.pass(self.last_step, *request);
+                    let ready = self.held.pass(Instant::now(), *request);
                     self.put(&mut channel, ready)
                 }
                 Ok(Step::Request(None)) => {
@@ -144,6 +161,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
         requests: impl IntoIterator<Item = AppendEntriesRequest<C>>,
     ) -> Result<(), RPCError<C>> {
         for request in requests {
+            check_terms(&request).map_err(broken)?;
             channel.sender.put(&request).map_err(broken)?;
             self.outstanding += 1;
         }
@@ -157,7 +175,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
 
     /// When the connection must have made progress or, if it is idle, must send a sign of life.
     fn next_step_by(&self, channel: &Channel) -> Instant {
-        self.last_step + if self.is_waiting(channel) { STALL_DEADLINE } else { SIGN_OF_LIFE }
+        self.last_step + if self.is_waiting(channel) { self.stall_deadline } else { SIGN_OF_LIFE }
     }
 
     /// The timer has fired, perhaps for something that was done meanwhile.
@@ -180,9 +198,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use super::super::test_support::{pair, request};
+    use super::super::test_support::{pair, request, with_commit_of_term};
     use super::*;
     use crate::raft::COMMIT_HELD;
 
@@ -195,7 +211,7 @@ mod tests {
             request.clone()
         });
         let mut idle = None;
-        let mut pump = Pump::new(endless, near, &mut idle, 2, NodeFaults::new(false, &[]));
+        let mut pump = Pump::new(endless, near, &mut idle, 2, NodeFaults::new(false, &[]), Timing::default());
         let answer = tokio::time::timeout(10 * STALL_DEADLINE, pump.next()).await;
         let answer = answer.expect("the peer is given up");
         assert!(matches!(answer, Some(Err(RPCError::Unreachable(_)))), "{answer:?}");
@@ -212,7 +228,7 @@ mod tests {
         let (near, mut far) = pair(64 << 10).await;
         let input = futures::stream::iter(requests).chain(then);
         let mut idle = None;
-        let mut pump = Pump::new(input, near, &mut idle, 2, NodeFaults::new(false, &[]));
+        let mut pump = Pump::new(input, near, &mut idle, 2, NodeFaults::new(false, &[]), Timing::default());
         let mut arrived = Vec::new();
         let begun = Instant::now();
         let reading = async {
@@ -228,6 +244,27 @@ mod tests {
             () = reading => {}
         }
         arrived
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_requests_do_not_keep_a_connection_without_answers_open() {
+        let (near, _far) = pair(64 << 10).await;
+        let trickle = futures::stream::repeat(()).then(|()| sleep(STALL_DEADLINE / 3)).map(|()| request(1));
+        let (mut idle, faults, began) = (None, NodeFaults::new(false, &[]), Instant::now());
+        let answer = Pump::new(Box::pin(trickle), near, &mut idle, 2, faults, Timing::default()).next().await;
+        assert!(matches!(answer, Some(Err(RPCError::Unreachable(_)))), "{answer:?}");
+        assert!(began.elapsed() < 2 * STALL_DEADLINE, "{:?}", began.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_with_the_commit_of_a_later_term_is_not_sent() {
+        let (near, mut far) = pair(64 << 10).await;
+        let input = futures::stream::iter([with_commit_of_term(1), with_commit_of_term(2)]);
+        let (mut idle, faults) = (None, NodeFaults::new(false, &[]));
+        let answer = Pump::new(input, near, &mut idle, 2, faults, Timing::default()).next().await;
+        assert!(matches!(answer, Some(Err(RPCError::Network(_)))), "{answer:?}");
+        assert!(far.receiver.next().await.unwrap().is_some());
+        assert!(far.receiver.next().await.unwrap().is_none());
     }
 
     fn bare_commit() -> AppendEntriesRequest<C> {

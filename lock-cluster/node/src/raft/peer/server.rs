@@ -7,12 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use lock_api::frame::decode;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
+use serde::de::DeserializeOwned;
 use service_kit::{Slot, Slots};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -23,13 +25,15 @@ use super::super::ids::ClusterId;
 use super::super::types::{Meta, Position, Snapshot};
 use super::channel::{Channel, Key, Receiver, Sender, denied};
 use super::hello::{self, Hello, Purpose};
-use super::messages::{Answer, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader};
-use super::pace::{CONNECT_DEADLINE, IDLE_DEADLINE, STALL_DEADLINE};
+use super::messages::{
+    Answer, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
+};
+use super::pace::{IDLE_DEADLINE, STALL_DEADLINE};
 use super::peers::Peers;
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
 
-/// Connections at once. A member has about three. When all slots are taken, the oldest connection that has not proved to
+/// Connections at once. A member has about six. When all slots are taken, the oldest connection that has not proved to
 /// be a member's makes room for the next one.
 const CONNECTIONS_MAX: usize = 512;
 /// Answers that are written with one system call.
@@ -93,7 +97,7 @@ impl PeerPort {
             io::Result::Ok((hello.map_err(|refusal| denied(refusal.to_string()))?, channel))
         };
         let (hello, channel) = tokio::select! {
-            introduced = timeout(CONNECT_DEADLINE, introduced) => introduced??,
+            introduced = timeout(self.stall_deadline(), introduced) => introduced??,
             () = slot.lost() => return Ok(()),
         };
         // It is a member: no other connection can take its slot any more.
@@ -104,7 +108,7 @@ impl PeerPort {
                 self.peers.note_leader();
                 self.append(hello, channel).await
             }
-            Purpose::Call => self.call(hello, channel).await,
+            Purpose::Call => self.calls(hello, channel).await,
             Purpose::Snapshot => self.snapshot(hello, channel).await,
         }
     }
@@ -120,57 +124,93 @@ impl PeerPort {
         tokio::task::spawn_blocking(move || identity.join(cluster)).await?
     }
 
+    fn stall_deadline(&self) -> Duration {
+        self.consensus.timing.scale(STALL_DEADLINE)
+    }
+
+    /// Whether the greeting would still be accepted. A spare connection can be older than the
+    /// replacement of its member.
+    fn still_accepts(&self, hello: &Hello) -> bool {
+        let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
+        hello::refusal(hello, self.identity.peer_id(), recorded).is_none()
+    }
+
     /// Passes requests to the library as they come, and sends the answers back in the same order.
     async fn append(&self, hello: Hello, Channel { mut sender, receiver }: Channel) -> io::Result<()> {
-        let peer = hello.from.member;
-        let requests =
-            futures::stream::unfold((receiver, self.clone()), move |(mut receiver, port)| async move {
-                let request = next_request(&mut receiver).await?;
-                if !port.faults.hears(peer) {
-                    let _ = silence().await;
-                    return None;
+        let receiver = Arc::new(Mutex::new(receiver));
+        // The library ends its stream when it refuses a request. The leader then begins another one.
+        loop {
+            let refused = CancellationToken::new();
+            let _ends_the_reading = refused.clone().drop_guard();
+            let requests = self.clone().requests(hello, receiver.clone().lock_owned().await);
+            // A task of the library reads the requests.
+            let requests = Box::pin(requests.take_until(refused.clone().cancelled_owned()));
+            let mut answers =
+                Box::pin(self.consensus.raft().stream_append(requests)).ready_chunks(ANSWERS_AT_ONCE);
+            while !refused.is_cancelled() {
+                let Some(ready) = answers.next().await else { return Ok(()) };
+                for answer in ready {
+                    let answer = answer.map_err(io::Error::other)?;
+                    if answer.is_err() {
+                        // Before the leader knows, or that task could read the next stream's request.
+                        refused.cancel();
+                        drop(receiver.lock().await);
+                    }
+                    sender.put(&answer)?;
                 }
-                if let Err(error) = port.join(hello.from.cluster).await {
-                    tracing::warn!(peer.id = peer, %error, "entries were refused");
-                    return None;
+                if !self.faults.reaches(hello.from.member) {
+                    return silence().await;
                 }
-                port.peers.note_contact();
-                Some((request, (receiver, port)))
-            });
-        // A task of the library reads the requests. It ends with this stream or with the connection.
-        let answers = self.consensus.raft().stream_append(Box::pin(requests));
-        let mut answers = Box::pin(answers).ready_chunks(ANSWERS_AT_ONCE);
-        while let Some(ready) = answers.next().await {
-            let mut is_last = false;
-            for answer in ready {
-                let answer = answer.map_err(io::Error::other)?;
-                // After a refusal, the following requests on this connection have no meaning.
-                is_last |= answer.is_err();
-                sender.put(&answer)?;
+                timeout(self.stall_deadline(), sender.write_all()).await??;
             }
-            if !self.faults.reaches(peer) {
+        }
+    }
+
+    fn requests(
+        self,
+        hello: Hello,
+        receiver: OwnedMutexGuard<Receiver>,
+    ) -> impl Stream<Item = AppendEntriesRequest<C>> {
+        let peer = hello.from.member;
+        futures::stream::unfold((receiver, self), move |(mut receiver, port)| async move {
+            let request = next_request(&mut receiver).await?;
+            if !port.faults.hears(peer) {
+                let _ = silence().await;
+                return None;
+            }
+            if let Err(error) = port.join(hello.from.cluster).await.and(check_terms(&request)) {
+                tracing::warn!(peer.id = peer, %error, "entries were refused");
+                return None;
+            }
+            port.peers.note_contact();
+            Some((request, (receiver, port)))
+        })
+    }
+
+    /// Answers one call after the other.
+    async fn calls(&self, hello: Hello, Channel { mut sender, mut receiver }: Channel) -> io::Result<()> {
+        while let Some(call) = next_request(&mut receiver).await
+            && self.still_accepts(&hello)
+        {
+            if !self.faults.hears(hello.from.member) {
                 return silence().await;
             }
-            timeout(STALL_DEADLINE, sender.write_all()).await??;
-            if is_last {
-                break;
+            let answer = self.call(hello, call).await?;
+            if !self.faults.reaches(hello.from.member) {
+                return silence().await;
             }
+            timeout(self.stall_deadline(), sender.send(&answer)).await??;
         }
         Ok(())
     }
 
-    async fn call(&self, hello: Hello, Channel { mut sender, mut receiver }: Channel) -> io::Result<()> {
-        let peer = hello.from.member;
-        let call: Call = timeout(CONNECT_DEADLINE, receiver.receive()).await??;
-        if !self.faults.hears(peer) {
-            return silence().await;
-        }
+    async fn call(&self, hello: Hello, call: Call) -> io::Result<Answer> {
         if !matches!(call, Call::Status(_)) {
             self.join(hello.from.cluster).await?;
         }
         let failed = |error: &dyn std::fmt::Display| Answer::Failed(error.to_string());
         let raft = self.consensus.raft();
-        let answer = match call {
+        Ok(match call {
             Call::Vote(request) => raft.vote(request).await.map_or_else(|error| failed(&error), Answer::Vote),
             Call::PreVote(request) => {
                 raft.pre_vote(request).await.map_or_else(|error| failed(&error), Answer::Vote)
@@ -180,18 +220,18 @@ impl PeerPort {
                 Ok(Err(error)) => failed(&error),
                 Err(error) => failed(&error),
             },
-            Call::Status(membership) => match raft.is_initialized().await {
-                Ok(initialized) => Answer::Status(PeerStatus {
-                    has_cluster: initialized || self.identity.cluster().is_some(),
-                    removed: self.removed(peer, membership),
-                }),
-                Err(error) => failed(&error),
-            },
-        };
-        if !self.faults.reaches(peer) {
-            return silence().await;
-        }
-        timeout(STALL_DEADLINE, sender.send(&answer)).await?
+            Call::Status(membership) => {
+                // A member answers without the library, which may wait for the disk. So the time of
+                // this call is that of the network.
+                let has_cluster = match self.identity.cluster() {
+                    Some(_) => Ok(true),
+                    None => raft.is_initialized().await,
+                };
+                let removed = self.removed(hello.from.member, membership);
+                let status = |has_cluster| Answer::Status(PeerStatus { has_cluster, removed });
+                has_cluster.map_or_else(|error| failed(&error), status)
+            }
+        })
     }
 
     /// The position of the committed membership, if the peer is not part of it and knows an older one. A peer that knows
@@ -208,10 +248,10 @@ impl PeerPort {
         if !self.faults.hears(hello.from.member) {
             return silence().await;
         }
-        let header: SnapshotHeader = timeout(STALL_DEADLINE, receiver.receive()).await??;
+        let header: SnapshotHeader = timeout(self.stall_deadline(), receiver.receive()).await??;
         self.join(hello.from.cluster).await?;
         let installing = async {
-            let state = receive_state(&mut receiver, header.state_bytes).await?;
+            let state = receive_state(&mut receiver, header.state_bytes, self.stall_deadline()).await?;
             tracing::info!(peer.id = hello.from.member, bytes = state.len(), "received a snapshot");
             let meta = Meta { last_log_id: header.last, last_membership: header.membership };
             let snapshot = Snapshot { meta, snapshot: state };
@@ -221,7 +261,7 @@ impl PeerPort {
             })
         };
         let answer = with_signs_of_life(&mut sender, installing).await?;
-        timeout(STALL_DEADLINE, sender.send(&answer)).await?
+        timeout(self.stall_deadline(), sender.send(&answer)).await?
     }
 }
 
@@ -242,8 +282,8 @@ pub(super) async fn with_signs_of_life<T>(
     }
 }
 
-/// The next request on an append connection; `None` when there will be none, for whatever reason.
-async fn next_request(receiver: &mut Receiver) -> Option<AppendEntriesRequest<C>> {
+/// The next request on a connection; `None` when there will be none, for whatever reason.
+async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T> {
     loop {
         let request = match timeout(IDLE_DEADLINE, receiver.next()).await {
             Ok(Ok(None)) => return None,
@@ -253,12 +293,16 @@ async fn next_request(receiver: &mut Receiver) -> Option<AppendEntriesRequest<C>
             Ok(Err(error)) => Err(error),
             Err(late) => Err(late.into()),
         };
-        return request.inspect_err(|error| tracing::debug!(%error, "an append connection ended")).ok();
+        return request.inspect_err(|error| tracing::debug!(%error, "a connection of a member ended")).ok();
     }
 }
 
 /// Joins the parts of a state. The memory grows with what has arrived, not with what was announced.
-pub(super) async fn receive_state(receiver: &mut Receiver, bytes: u64) -> io::Result<Bytes> {
+pub(super) async fn receive_state(
+    receiver: &mut Receiver,
+    bytes: u64,
+    stall_deadline: Duration,
+) -> io::Result<Bytes> {
     let refused =
         |why: &str| io::Error::new(io::ErrorKind::InvalidData, format!("a snapshot was refused: {why}"));
     if bytes > STATE_BYTES_MAX {
@@ -266,7 +310,7 @@ pub(super) async fn receive_state(receiver: &mut Receiver, bytes: u64) -> io::Re
     }
     let mut state = BytesMut::new();
     while (state.len() as u64) < bytes {
-        let chunk = timeout(STALL_DEADLINE, receiver.expect()).await??;
+        let chunk = timeout(stall_deadline, receiver.expect()).await??;
         if chunk.is_empty() || (state.len() + chunk.len()) as u64 > bytes {
             return Err(refused("its parts do not add up"));
         }

@@ -1,49 +1,25 @@
 //! Slow connections: a handshake that takes longer than a heartbeat, and a snapshot that takes long.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::network::{RPCOption, RaftNetworkV2 as _};
+use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::StreamAppendResult;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 
-use super::super::settings::HEARTBEAT_MS;
-use super::channel::{Channel, Key};
+use super::super::timers::HEARTBEAT;
+use super::channel::Channel;
 use super::messages::{C, CHUNK_BYTES, SnapshotAnswer, SnapshotHeader};
 use super::pace::STALL_DEADLINE;
 use super::server::{receive_state, with_signs_of_life};
-use super::test_support::request;
-use super::{PeerNetwork, Peers, hello};
-use crate::NodeFaults;
-use crate::raft::Identity;
+use super::test_support::{accept, identity, network, request};
 use crate::raft::types::{Membership, Meta, PeerNode, Snapshot, Vote};
 
-const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS);
 /// How long the slow line delays a handshake. Less than connecting may take.
-const DELAY: Duration = Duration::from_millis(3 * HEARTBEAT_MS);
+const DELAY: Duration = HEARTBEAT.saturating_mul(3);
 
-fn identity(dir: &Path, id: u64) -> Arc<Identity> {
-    Arc::new(Identity::of_directory(dir, id).unwrap())
-}
-
-fn network(dir: &Path) -> PeerNetwork {
-    let (peers, faults) = (Arc::new(Peers::new()), NodeFaults::new(false, &[]));
-    PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
-}
-
-async fn accept(listener: &TcpListener, me: &Identity, delay: Duration) -> std::io::Result<Channel> {
-    let (stream, _) = listener.accept().await?;
-    sleep(delay).await;
-    let mut channel = Channel::accept(stream, &Key::new(None)).await?;
-    hello::receive(&mut channel, me.peer_id(), |_, _| None).await?.unwrap();
-    Ok(channel)
-}
-
-/// The library waits for each heartbeat until the next one is due, and then drops it.
+/// The library drops a heartbeat whose deadline has passed.
 #[tokio::test]
 async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -60,7 +36,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             }
         }
     });
-    let mut link = network(dirs[0].path()).link(2, &node);
+    let mut link = network(dirs[0].path()).new_client(2, &node).await;
     let mut dropped = 0;
     let heartbeats = async {
         loop {
@@ -89,7 +65,7 @@ async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
         let Channel { mut sender, mut receiver } = accept(&listener, &second, Duration::ZERO).await.unwrap();
         let answer = with_signs_of_life(&mut sender, async {
             let header: SnapshotHeader = receiver.receive().await?;
-            assert_eq!(receive_state(&mut receiver, header.state_bytes).await?, STATE);
+            assert_eq!(receive_state(&mut receiver, header.state_bytes, STALL_DEADLINE).await?, STATE);
             sleep(STALL_DEADLINE * 3 / 2).await;
             Ok(SnapshotAnswer::Done(header.vote))
         });
@@ -101,7 +77,7 @@ async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
         snapshot: Bytes::from_static(STATE),
     };
     let vote = Vote::new_committed(1, 1);
-    let mut link = network(dirs[0].path()).link(2, &node);
+    let mut link = network(dirs[0].path()).new_client(2, &node).await;
     let sent = link.full_snapshot(vote, snapshot, std::future::pending(), RPCOption::new(HEARTBEAT)).await;
     assert_eq!(sent.unwrap().vote, vote);
     receiving.await.unwrap();

@@ -1,11 +1,21 @@
 //! What the tests of several modules need.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
 use openraft::impls::{Entry, EntryPayload};
 use openraft::raft::AppendEntriesRequest;
 use tokio::io::{duplex, split};
+use tokio::net::TcpListener;
+use tokio::time::sleep;
 
 use super::channel::{Channel, Key};
 use super::messages::C;
+use super::{PeerNetwork, Peers, hello};
+use crate::NodeFaults;
+use crate::raft::Identity;
 use crate::raft::types::{Batch, CommittedLeaderId, Position, Vote};
 use crate::replica::BatchContent;
 
@@ -33,4 +43,31 @@ pub(super) fn request(bytes: usize) -> AppendEntriesRequest<C> {
         }],
         leader_commit: None,
     }
+}
+
+/// A request of term 1, which says that an entry of this term is committed.
+pub(super) fn with_commit_of_term(term: u64) -> AppendEntriesRequest<C> {
+    let commit = Position { leader_id: CommittedLeaderId::new(term), index: 1 };
+    AppendEntriesRequest { leader_commit: Some(commit), ..request(1) }
+}
+
+pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
+    Arc::new(Identity::of_directory(dir, id).unwrap())
+}
+
+pub(super) fn network(dir: &Path) -> PeerNetwork {
+    let (peers, faults) = (Arc::new(Peers::new()), NodeFaults::new(false, &[]));
+    PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
+}
+
+pub(super) async fn accept(
+    listener: &TcpListener,
+    me: &Identity,
+    delay: Duration,
+) -> std::io::Result<Channel> {
+    let (stream, _) = listener.accept().await?;
+    sleep(delay).await;
+    let mut channel = Channel::accept(stream, &Key::new(None)).await?;
+    hello::receive(&mut channel, me.peer_id(), |_, _| None).await?.unwrap();
+    Ok(channel)
 }

@@ -66,14 +66,19 @@ async fn a_delayed_release_goes_with_the_next_acquire_whether_that_wants_its_loc
 
 #[tokio::test(start_paused = true)]
 async fn a_delayed_release_does_not_delay_a_waiter_wherever_its_acquire_is() {
-    for place in ["applied", "in the entry before", "in the queue"] {
+    for place in ["applied", "in an earlier entry", "in the queue"] {
         let waiter = [acquire(2, &["b", "c"])];
         let (queue, mut collector) = queue_after(if place == "applied" { &waiter } else { &[] });
         if place != "applied" {
             queue.ask(waiter[0].clone(), Batching::AtOnce).unwrap();
         }
-        if place == "in the entry before" {
-            assert_eq!(next_entry(&mut collector).await, (waiter.to_vec(), WAITING_DELAY));
+        let mut in_progress = NextEntry::default();
+        if place == "in an earlier entry" {
+            let began = Instant::now();
+            collector.fill::<Tokio>(&mut in_progress).await.unwrap();
+            assert_eq!((&in_progress.commands[..], began.elapsed()), (&waiter[..], WAITING_DELAY));
+            queue.tell(Command::Expire);
+            next_entry(&mut collector).await;
         }
         queue.ask(release(1), Batching::Delayed).unwrap();
         let (commands, delay) = next_entry(&mut collector).await;

@@ -9,6 +9,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod client_death;
+mod distance;
 mod elections;
 mod frozen_leader;
 mod memory;

@@ -1,0 +1,91 @@
+//! The fault point `raft.round-trip`: delays the answers that a member receives from the others.
+//!
+//! It keeps reading while earlier bytes wait. So each answer is late by the same time, however many
+//! are on their way, as on a long cable.
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::faults::NodeFaults;
+
+/// Reads that may wait. Beyond that, further bytes stay in the socket.
+const WAITING_MAX: usize = 1_024;
+
+/// The reading half of a connection.
+pub(super) struct Delayed<R> {
+    reader: R,
+    faults: NodeFaults,
+    /// What was read, and when to pass it on.
+    waiting: VecDeque<(Pin<Box<Sleep>>, Bytes)>,
+}
+
+impl<R> Delayed<R> {
+    pub(super) fn new(reader: R, faults: NodeFaults) -> Self {
+        Self { reader, faults, waiting: VecDeque::new() }
+    }
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for Delayed<R> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Self { reader, faults, waiting } = self.get_mut();
+        let start = buf.filled().len();
+        while waiting.len() < WAITING_MAX && Pin::new(&mut *reader).poll_read(cx, buf)?.is_ready() {
+            let (read, delay) = (&buf.filled()[start..], faults.round_trip_delay());
+            if waiting.is_empty() && (delay.is_none() || read.is_empty()) {
+                return Poll::Ready(Ok(()));
+            }
+            if read.is_empty() {
+                // The end of the connection is read again after the bytes that wait.
+                break;
+            }
+            let due = sleep_until(Instant::now() + delay.unwrap_or_default());
+            waiting.push_back((Box::pin(due), Bytes::copy_from_slice(read)));
+            buf.set_filled(start);
+        }
+        let Some((due, bytes)) = waiting.front_mut() else { return Poll::Pending };
+        ready!(due.as_mut().poll(cx));
+        buf.put_slice(&bytes.split_to(bytes.len().min(buf.remaining())));
+        if bytes.is_empty() {
+            waiting.pop_front();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn each_byte_is_late_by_the_same_time_and_none_overtakes_when_the_fault_ends() {
+        let faults = NodeFaults::new(true, &[]);
+        let rule = serde_json::from_str(r#"{"effect": "delay=80ms"}"#).unwrap();
+        faults.switches().arm("raft.round-trip", rule).unwrap();
+        let (near, mut far) = duplex(64);
+        let (mut near, began) = (Delayed::new(near, faults.clone()), Instant::now());
+        tokio::spawn(async move {
+            for byte in 1..=3 {
+                far.write_u8(byte).await.unwrap();
+                sleep(Duration::from_millis(10)).await;
+            }
+            faults.switches().set("raft.round-trip", None).unwrap();
+            far.write_u8(4).await.unwrap();
+        });
+        let mut arrived = Vec::new();
+        while let Ok(byte) = near.read_u8().await {
+            arrived.push((byte, began.elapsed().as_millis()));
+        }
+        assert_eq!(arrived, [(1, 80), (2, 90), (3, 100), (4, 100)]);
+    }
+}

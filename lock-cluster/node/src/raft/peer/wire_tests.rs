@@ -1,0 +1,116 @@
+//! The bytes that members exchange, which must not change: releases work together during an upgrade.
+//!
+//! Many messages are types of the consensus library, and the encoding has no field names. So an
+//! update of the library could change them without an error of the compiler.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::impls::{Entry, EntryPayload};
+use openraft::raft::{
+    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use uuid::Uuid;
+
+use super::channel::{PATTERN, PROTOCOL};
+use super::hello::{Hello, Purpose, Refusal, Welcome};
+use super::messages::{Answer, C, Call, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use crate::raft::identity::PeerId;
+use crate::raft::types::{Batch, CommittedLeaderId, Membership, PeerNode, Position, Vote};
+use crate::raft::{ClusterId, DiskId};
+use crate::replica::BatchContent;
+
+const DISK: DiskId = DiskId(Uuid::from_bytes([0xdd; 16]));
+const CLUSTER: ClusterId = ClusterId(Uuid::from_bytes([0xcc; 16]));
+
+/// The message is written as these bytes, and can be read from them.
+#[track_caller]
+fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
+    let expected = hex
+        .replace("MEMBERS", "01 0102 01 02 0170 0163 01DISK 01CLUSTER")
+        .replace("DISK", &format!("10{}", "dd".repeat(16)))
+        .replace("CLUSTER", &format!("10{}", "cc".repeat(16)));
+    let bytes = postcard::to_stdvec(&message).unwrap();
+    assert_eq!(String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))), expected.replace(' ', ""));
+    assert_eq!(postcard::to_stdvec(&postcard::from_bytes::<T>(&bytes).unwrap()).unwrap(), bytes);
+}
+
+fn at(index: u64) -> Position {
+    Position { leader_id: CommittedLeaderId::new(4), index }
+}
+
+fn leader() -> Vote {
+    Vote::new_committed(5, 2)
+}
+
+fn members() -> openraft::Membership<u64, PeerNode> {
+    let node =
+        PeerNode { peer_addr: "p".into(), client_url: "c".into(), disk: Some(DISK), cluster: Some(CLUSTER) };
+    openraft::Membership::new(vec![BTreeSet::from([2])], BTreeMap::from([(2, node)])).unwrap()
+}
+
+#[test]
+fn the_greeting_keeps_its_bytes() {
+    assert_eq!((PATTERN, PROTOCOL), ("Noise_NNpsk0_25519_ChaChaPoly_SHA256", &b"lock-node peers 9"[..]));
+    let from = PeerId { member: 2, disk: DISK, cluster: Some(CLUSTER) };
+    for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Call, "01"), (Purpose::Snapshot, "02")] {
+        let hello = Hello { from, to: 3, purpose, membership: Some(at(7)) };
+        assert_bytes(hello, &format!("02 DISK 01CLUSTER 03 {code} 010407"));
+    }
+    let welcome = |refusal| Welcome { disk: DISK, refusal };
+    assert_bytes(welcome(None), "DISK 00");
+    assert_bytes(welcome(Some(Refusal::OtherMember)), "DISK 0100");
+    let other = Refusal::OtherCluster { opening: CLUSTER, accepting: CLUSTER };
+    assert_bytes(welcome(Some(other)), "DISK 0101 CLUSTER CLUSTER");
+    assert_bytes(welcome(Some(Refusal::LostDisk)), "DISK 0102");
+}
+
+#[test]
+fn calls_and_their_answers_keep_their_bytes() {
+    let request = |leadership_transfer| VoteRequest {
+        vote: Vote::new(5, 2),
+        last_log_id: Some(at(7)),
+        leadership_transfer,
+    };
+    assert_bytes(Call::Vote(request(true)), "00 050200 010407 01");
+    assert_bytes(Call::PreVote(request(false)), "01 050200 010407 00");
+    assert_bytes(
+        Call::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
+        "02 050201 03 010407",
+    );
+    assert_bytes(Call::Status(Some(at(7))), "03 010407");
+    assert_bytes(Answer::Vote(VoteResponse::new(leader(), Some(at(7)), false)), "00 050201 00 010407");
+    assert_bytes(Answer::LeaderTransferred, "01");
+    assert_bytes(Answer::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }), "02 01 010407");
+    assert_bytes(Answer::Failed("x".into()), "03 0178");
+}
+
+#[test]
+fn entries_and_their_answers_keep_their_bytes() {
+    let batch = Batch::encode(&BatchContent { at: lock_core::ClusterTime::from_ms(9), commands: Vec::new() });
+    let payloads = [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(members())];
+    let entries = (7..).zip(payloads).map(|(index, payload)| Entry { log_id: at(index), payload }).collect();
+    assert_bytes(
+        AppendEntriesRequest::<C> {
+            vote: leader(),
+            prev_log_id: Some(at(6)),
+            entries,
+            leader_commit: Some(at(3)),
+        },
+        "050201 010406 03 0407 00 0408 01 03020900 0409 02 MEMBERS 010403",
+    );
+    assert_bytes::<StreamAppendResult<C>>(Ok(Some(at(7))), "00 010407");
+    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::Conflict(at(7))), "01 00 0407");
+    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 050201");
+}
+
+#[test]
+fn snapshots_and_their_answers_keep_their_bytes() {
+    let membership = Membership::new(Some(at(6)), members());
+    let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
+    assert_bytes(header, "050201 010407 010406 MEMBERS ac02");
+    assert_bytes(SnapshotAnswer::Done(leader()), "00 050201");
+    assert_bytes(SnapshotAnswer::Failed("x".into()), "01 0178");
+}

@@ -1,0 +1,154 @@
+//! Decides when a leader sends a heartbeat, and when a follower asks for votes.
+//!
+//! The library has timers for both, but it also uses their intervals as deadlines: with a heartbeat
+//! every 100 ms, it would ignore each answer that takes longer. So its timers are off, and its
+//! settings are only deadlines (`settings.rs`). The library still decides each vote. Raft is safe
+//! whenever these timers fire; they only determine how soon there is a leader (decision 0020).
+
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::{Instant as _, WatchReceiver as _};
+use openraft::errors::Fatal;
+use rand::RngExt as _;
+
+use super::consensus::Consensus;
+use super::types::{Cfg, Vote};
+use crate::runtime::ServiceRt;
+
+/// Between two heartbeats. A distant follower gets the next one when it has answered the last.
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Between the turns of two followers to ask for votes. In this time the request of the first
+/// reaches the second, so they do not split the votes.
+const TURN: Duration = Duration::from_millis(450);
+/// For how many election timeouts a leader without answers sends heartbeats, and then sends none.
+const SENDING_TIMEOUTS: u32 = 2;
+const SILENT_TIMEOUTS: u32 = 4;
+
+/// The task that runs the timers of one member.
+pub(super) struct Timers<R: ServiceRt> {
+    consensus: Consensus<R>,
+    /// This member's vote, and when a leader or candidate has last renewed it.
+    seen: Option<(Vote, Option<R::Instant>)>,
+    /// When to ask for votes, unless `seen` changes.
+    election_at: R::Instant,
+    /// When the last heartbeat that a majority has answered was sent.
+    answered: Option<R::Instant>,
+    /// The sum of the intervals since then. It does not grow while this process is paused.
+    unanswered: Duration,
+}
+
+impl<R: ServiceRt> Timers<R> {
+    pub(super) fn new(consensus: Consensus<R>) -> Self {
+        Self { consensus, seen: None, election_at: R::now(), answered: None, unanswered: Duration::ZERO }
+    }
+
+    /// Runs until the library has stopped.
+    pub(super) async fn run(mut self) -> Result<Infallible, Fatal<Cfg<R>>> {
+        loop {
+            let pause = match self.consensus.raft.as_leader().map(|leader| leader.last_quorum_acked()) {
+                Ok(answered) if self.consensus.is_leader() => self.lead(answered).await?,
+                _ => self.follow().await?,
+            };
+            R::sleep(pause).await;
+        }
+    }
+
+    /// Sends a heartbeat. Returns the pause until the next step.
+    async fn lead(&mut self, answered: Option<R::Instant>) -> Result<Duration, Fatal<Cfg<R>>> {
+        let timeout = self.consensus.timing.election_timeout();
+        self.unanswered += HEARTBEAT;
+        if answered != self.answered || self.unanswered >= timeout * (SENDING_TIMEOUTS + SILENT_TIMEOUTS) {
+            (self.answered, self.unanswered) = (answered, Duration::ZERO);
+        }
+        // A leader that can send but not receive grants nothing. Its followers replace it only if
+        // it is silent for a while.
+        if self.unanswered < timeout * SENDING_TIMEOUTS || !self.consensus.has_other_voters() {
+            self.consensus.raft.trigger().heartbeat().await?;
+        }
+        Ok(HEARTBEAT)
+    }
+
+    /// Asks for votes if it is time. Returns the pause until the next step.
+    async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
+        let Consensus { raft, timing, .. } = &self.consensus;
+        self.unanswered = Duration::ZERO;
+        let seen = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
+        if self.seen != Some(seen) {
+            self.election_at = self.next_election(seen);
+            self.seen = Some(seen);
+        }
+        if R::now() >= self.election_at {
+            // `true` begins with a pre-vote, so a member that was cut off cannot replace a healthy
+            // leader. It changes nothing, so it is repeated soon; a late answer still counts.
+            if self.consensus.may_campaign() {
+                raft.trigger().elect(true).await?;
+            }
+            self.election_at = R::now() + random::<R>(timing.max_round_trip()..timing.scale(TURN));
+        }
+        Ok(self.election_at.saturating_duration_since(R::now()).min(HEARTBEAT))
+    }
+
+    /// Returns when to ask for votes if no further message comes.
+    fn next_election(&self, (vote, renewed): (Vote, Option<R::Instant>)) -> R::Instant {
+        let Consensus { id, raft, timing, .. } = &self.consensus;
+        let voters = raft.metrics().borrow_watched().membership_config.voter_ids().collect::<Vec<_>>();
+        let turn = match vote.committed {
+            true => timing.scale(TURN) * place(*id, vote.leader_id.voted_for, &voters),
+            // After an election without a winner, the members do not agree on an order.
+            false => random::<R>(Duration::ZERO..timing.scale(2 * TURN)),
+        };
+        // The others refuse until their own timeout is over, and may have got one heartbeat more.
+        let timeout = timing.election_timeout() + HEARTBEAT;
+        match (self.seen, renewed) {
+            // This member has just started. If there is a leader, the others refuse its pre-vote.
+            (None, _) if voters == [*id] => R::now(),
+            (None, _) => R::now() + timing.max_round_trip() + turn,
+            (Some((before, _)), Some(renewed)) if before == vote => renewed + timeout + turn,
+            // A new vote was written to the disk, and that time does not count.
+            (Some(_), _) => R::now() + timeout + turn,
+        }
+    }
+}
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Sets whether this member begins elections by itself.
+    #[doc(hidden)] // Public only for the simulation.
+    pub fn set_campaigning(&self, is_campaigning: bool) {
+        self.is_campaigning.store(is_campaigning, Ordering::Relaxed);
+    }
+
+    fn may_campaign(&self) -> bool {
+        self.is_campaigning.load(Ordering::Relaxed)
+            && !self.is_reported_removed(&self.raft.metrics().borrow_watched())
+    }
+
+    fn is_leader(&self) -> bool {
+        self.raft.metrics().borrow_watched().state.is_leader()
+    }
+}
+
+/// Returns how many voters have their turn before `me`. The order begins after the leader's id.
+fn place(me: u64, leader: u64, voters: &[u64]) -> u32 {
+    let order = |id: u64| (id <= leader, id);
+    voters.iter().map(|id| u32::from(order(*id) < order(me))).sum()
+}
+
+fn random<R: ServiceRt>(range: std::ops::Range<Duration>) -> Duration {
+    R::thread_rng().random_range(range)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_voter_has_its_own_turn_and_the_old_leader_the_last() {
+        let voters = [1, 2, 5, 9];
+        let places = |leader| voters.map(|me| place(me, leader, &voters));
+        assert_eq!(places(2), [2, 3, 0, 1]);
+        assert_eq!(places(9), [0, 1, 2, 3]);
+        assert_eq!(places(7), [1, 2, 3, 0], "a leader that was removed");
+    }
+}

@@ -1,0 +1,105 @@
+//! The one setting from which a member derives its deadlines: the longest round trip to expect.
+//!
+//! Each deadline is a constant that suits the default, and grows in proportion to the setting.
+//! These deadlines decide only how soon a failure is noticed. No promise about a lock depends on
+//! them, so members with different settings are safe together.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+/// Enough for two continents.
+const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(300);
+/// With more, an election would take longer than clients wait.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
+/// Enough for a round trip and two writes to the disk: one in progress, and that of the request.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The setting, as messages name it.
+pub(crate) const SETTING: &str = "--max-round-trip (LOCK_NODE_MAX_ROUND_TRIP)";
+
+/// How slow the network and the disks of the members may be.
+///
+/// The default allows 300 ms for a round trip between two members, and as much for a write to a
+/// disk. With twice that value, it takes twice as long to replace a leader that has failed.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// let timing: lock_node::Timing = "600ms".parse()?;
+/// assert_eq!(timing.max_round_trip(), Duration::from_millis(600));
+/// # Ok::<(), anyhow::Error>(())
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Timing {
+    max_round_trip: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        Self { max_round_trip: ROUND_TRIP_DEFAULT }
+    }
+}
+
+impl Timing {
+    /// Allows round trips and writes up to this time. Less than the default counts as the default,
+    /// because a busy machine needs that time on any network.
+    ///
+    /// # Errors
+    /// The time is longer than two seconds.
+    pub fn new(max_round_trip: Duration) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            max_round_trip <= ROUND_TRIP_MAX,
+            "the lock cluster supports round trips of at most {ROUND_TRIP_MAX:?}"
+        );
+        Ok(Self { max_round_trip: max_round_trip.max(ROUND_TRIP_DEFAULT) })
+    }
+
+    /// Returns the longest round trip to expect.
+    pub fn max_round_trip(self) -> Duration {
+        self.max_round_trip
+    }
+
+    /// Adapts a deadline that suits the default to this setting.
+    pub(crate) fn scale(self, deadline: Duration) -> Duration {
+        deadline.mul_f64(self.max_round_trip.div_duration_f64(ROUND_TRIP_DEFAULT))
+    }
+
+    /// Returns how long a member waits for a silent leader, and for a vote.
+    pub(crate) fn election_timeout(self) -> Duration {
+        self.scale(ELECTION_TIMEOUT)
+    }
+}
+
+impl FromStr for Timing {
+    type Err = anyhow::Error;
+
+    /// Reads the longest round trip, such as `600ms`. An empty text means the default: Compose
+    /// passes that for a variable that is not set.
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        match text.trim() {
+            "" => Ok(Self::default()),
+            text => Self::new(service_kit::input::duration(text).map_err(anyhow::Error::msg)?),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deadlines_grow_with_the_setting_and_never_shrink() {
+        for (text, ms) in [("", 1_000), ("5ms", 1_000), ("300ms", 1_000), (" 600 ms", 2_000), ("1.5s", 5_000)]
+        {
+            assert_eq!(text.parse::<Timing>().unwrap().election_timeout().as_millis(), ms, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_time_without_a_unit_or_above_the_limit_is_refused() {
+        for text in ["600", "far", "-1s", "2001ms", "300m"] {
+            assert!(text.parse::<Timing>().is_err(), "{text:?}");
+        }
+    }
+}

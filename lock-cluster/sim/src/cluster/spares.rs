@@ -1,0 +1,108 @@
+//! The price of a new connection, and the spare connections with which real nodes avoid it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use lock_node::ServiceRt as _;
+use lock_node::raft::Consensus;
+use lock_node::raft::pace::{CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
+use openraft::AsyncRuntime;
+
+use super::Member;
+use crate::network::{Endpoint, Kind, Network};
+use crate::runtime::SimRt;
+
+/// The round trips of a new connection.
+const HANDSHAKE: [Kind; 3] = ["tcp", "encryption", "greeting"];
+/// After so long, TCP repeats a lost packet of the handshake.
+const REPEAT_AFTER: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Call,
+    Append,
+}
+
+/// An open connection. It ends when the node at its other end crashes.
+pub(super) struct Connection(Weak<Member>);
+
+impl Connection {
+    pub(super) fn member(&self) -> Option<Arc<Member>> {
+        self.0.upgrade().filter(|member| member.scope().is_alive())
+    }
+}
+
+/// The spare connections from one node to another. Clones share them.
+#[derive(Clone)]
+pub(super) struct Spares {
+    pub(super) network: Network,
+    pub(super) way: (Endpoint, Endpoint),
+    open: Arc<Mutex<Vec<(Purpose, Connection)>>>,
+}
+
+impl Spares {
+    pub(super) fn new(network: Network, way: (Endpoint, Endpoint)) -> Self {
+        Self { network, way, open: Arc::default() }
+    }
+
+    /// Returns a spare, or opens one. That continues if the caller stops waiting.
+    pub(super) async fn take(&self, purpose: Purpose) -> Option<Connection> {
+        loop {
+            let at = self.alive().iter().position(|(its, _)| *its == purpose);
+            if let Some(at) = at {
+                return Some(self.alive().remove(at).1);
+            }
+            SimRt::spawn(self.clone().add(purpose)).await.ok()??;
+        }
+    }
+
+    pub(super) fn keep(&self, purpose: Purpose, connection: Connection) {
+        self.alive().push((purpose, connection));
+    }
+
+    /// Opens a new connection.
+    pub(super) async fn connect(&self) -> Option<Connection> {
+        let handshake = async {
+            for step in HANDSHAKE {
+                self.round_trip(step).await;
+            }
+        };
+        SimRt::timeout(CONNECT_DEADLINE, handshake).await.ok()?;
+        Some(Connection(Arc::downgrade(&self.network.member(self.way.1)?)))
+    }
+
+    /// Measures the round trip and replaces the spares, for as long as the node runs.
+    pub(super) async fn stand_by(self, consensus: Consensus<SimRt>) {
+        loop {
+            let began = SimRt::now();
+            let answers = SimRt::timeout(CONNECT_DEADLINE, self.round_trip("status")).await.is_ok();
+            consensus.set_round_trip(self.way.1, answers.then(|| SimRt::since(began)));
+            if answers {
+                let missing = [Purpose::Call, Purpose::Append].map(|purpose| {
+                    let open = self.alive().iter().filter(|(its, _)| *its == purpose).count();
+                    vec![purpose; SPARES.saturating_sub(open)]
+                });
+                join_all(missing.concat().into_iter().map(|purpose| self.clone().add(purpose))).await;
+            } else {
+                self.alive().clear();
+            }
+            SimRt::sleep(MEASURE_EVERY).await;
+        }
+    }
+
+    async fn add(self, purpose: Purpose) -> Option<()> {
+        self.connect().await.map(|connection| self.keep(purpose, connection))
+    }
+
+    async fn round_trip(&self, kind: Kind) {
+        let call = || self.network.call(self.way, kind, |_| Box::pin(async {}));
+        while SimRt::timeout(REPEAT_AFTER, call()).await.is_err() {}
+    }
+
+    fn alive(&self) -> MutexGuard<'_, Vec<(Purpose, Connection)>> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        open.retain(|(_, connection)| connection.member().is_some());
+        open
+    }
+}

@@ -1,0 +1,82 @@
+//! Checks that the cluster works while faults last, as long as a majority can talk to each other.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use lock_core::Command;
+use openraft::AsyncRuntime;
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::sync::mpsc;
+
+use crate::network::{Endpoint, Weather};
+use crate::runtime::{Scope, SimRt};
+use crate::world::World;
+
+/// Time for messages that are still delayed, for new connections, and for two elections.
+const PROGRESS_MAX: Duration = Duration::from_secs(15);
+const TRY_EVERY: Duration = Duration::from_millis(100);
+
+impl World {
+    /// Demands a commit if a majority is healthy. Crashes, pauses, cuts and slow disks remain; only
+    /// random losses and delays stop meanwhile, because they have no limit.
+    pub(crate) async fn demand_progress(&mut self) -> Result<(), String> {
+        if self.healthy_majority().is_none() {
+            return Ok(());
+        }
+        self.count("demands for progress");
+        self.trace.tell("a majority is healthy, so the cluster has to commit");
+        let weather = self.network.set_weather(Weather::default());
+        let took = self.next_commit().await;
+        self.network.set_weather(weather);
+        // A change of members can have ended that majority meanwhile.
+        match (took, self.healthy_majority()) {
+            (None, Some(nodes)) => Err(format!(
+                "progress: the nodes {nodes:?} can talk, but nothing was committed in the {PROGRESS_MAX:?} before {:?}",
+                self.elapsed()
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Proposes a command at all nodes again and again. Returns the time until one is committed.
+    pub(crate) async fn next_commit(&self) -> Option<Duration> {
+        let began = self.elapsed();
+        let (committed, mut first) = mpsc::unbounded_channel();
+        while self.elapsed() - began < PROGRESS_MAX {
+            for member in self.ids().filter_map(|id| self.network.member(id)) {
+                let (service, committed) = (member.service().clone(), committed.clone());
+                let propose =
+                    async move { service.propose(Command::Expire).await.map(|_| committed.send(())) };
+                drop(Scope::spawn(Some(member.scope().clone()), propose));
+            }
+            if SimRt::timeout(TRY_EVERY, first.recv()).await.is_ok() {
+                return Some(self.elapsed() - began);
+            }
+        }
+        None
+    }
+
+    /// Returns healthy nodes that all reach each other, and are a majority of each set of voters
+    /// that a running node knows. One of them must know the cluster.
+    fn healthy_majority(&self) -> Option<BTreeSet<Endpoint>> {
+        let voters = |id: Endpoint| match self.network.member(id) {
+            Some(member) => member
+                .raft()
+                .metrics()
+                .borrow_watched()
+                .membership_config
+                .membership()
+                .get_joint_config()
+                .clone(),
+            None => Vec::new(),
+        };
+        let known: Vec<BTreeSet<Endpoint>> = self.ids().flat_map(voters).collect();
+        let subset = |bits: u64| self.ids().filter(|id| bits >> (id - 1) & 1 == 1).collect::<BTreeSet<_>>();
+        (1..1 << self.nodes()).map(subset).find(|nodes| {
+            let reaches_all = |from| nodes.iter().all(|to| from == *to || !self.network.is_cut(from, *to));
+            nodes.iter().all(|id| self.is_healthy(*id) && reaches_all(*id))
+                && nodes.iter().any(|id| !voters(*id).is_empty())
+                && known.iter().all(|voters| voters.intersection(nodes).count() > voters.len() / 2)
+        })
+    }
+}

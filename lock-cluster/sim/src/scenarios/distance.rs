@@ -1,0 +1,81 @@
+//! Three nodes that are far apart or have slow disks: idle, busy, and after the loss of the leader.
+
+use std::time::Duration;
+
+use lock_core::Command;
+use openraft::AsyncRuntime;
+
+use super::start_nodes_at;
+use crate::runtime::{Scope, SimRt, true_ns};
+use crate::site::Site;
+
+/// How the leader is lost.
+#[derive(Clone, Copy, Debug)]
+pub enum Loss {
+    /// It is killed.
+    Crash,
+    /// It hands over, and then stops.
+    Stop,
+    /// It still sends, but receives nothing.
+    Deaf,
+}
+
+/// The result of the scenario. A time is `None` if nothing was committed.
+#[derive(Debug)]
+pub struct Distance {
+    /// The time of a command after five seconds without any.
+    pub idle: Option<Duration>,
+    /// The median time of a command while 200 begin each second.
+    pub busy: Option<Duration>,
+    /// Whether the first leader was replaced before it was lost.
+    pub had_election: bool,
+    /// From the loss of the leader to the next commit.
+    pub failover: Option<Duration>,
+}
+
+/// Runs the scenario. Each node has a round trip and the time of a flush, in milliseconds. Between
+/// two nodes, the longer round trip applies.
+pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss: Loss) -> Distance {
+    let far = |id: u64| Duration::from_millis(round_trips_ms[id as usize - 1]);
+    let site = Site {
+        round_trips: [(1, 2), (1, 3), (2, 3)].map(|pair| (pair, far(pair.0).max(far(pair.1)))).into(),
+        flushes: (1..).zip(flushes_ms.map(Duration::from_millis)).collect(),
+    };
+    SimRt::with_seed(seed).block_on(async {
+        let (mut world, leader) = start_nodes_at(site, seed, 3).await;
+        let command = || {
+            let (service, began) = (leader.service().clone(), true_ns());
+            Scope::spawn(Some(leader.scope().clone()), async move {
+                service.propose(Command::Expire).await.ok().map(|_| Duration::from_nanos(true_ns() - began))
+            })
+        };
+        let term = leader.service().status().term;
+        SimRt::sleep(Duration::from_secs(5)).await;
+        let idle = command().await.expect("no panic");
+
+        let mut commands = Vec::new();
+        for _ in 0..200 {
+            commands.push(command());
+            SimRt::sleep(Duration::from_millis(5)).await;
+        }
+        let mut times = Vec::new();
+        for command in commands {
+            times.extend(command.await.expect("no panic"));
+        }
+        times.sort();
+        let had_election = world.statuses().iter().any(|status| status.term > term);
+
+        let (id, lost_at) = (leader.id(), world.elapsed());
+        match loss {
+            Loss::Crash => world.crash(id).await,
+            Loss::Stop => {
+                let scope = leader.scope().clone();
+                Scope::spawn(Some(scope), async move { leader.hand_over().await }).await.expect("no panic");
+                world.crash(id).await;
+            }
+            Loss::Deaf => world.ids().for_each(|other| world.network.cut(other, id)),
+        }
+        let failover = world.next_commit().await.map(|_| world.elapsed() - lost_at);
+        Distance { idle, busy: times.get(100).copied(), had_election, failover }
+    })
+}

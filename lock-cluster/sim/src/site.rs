@@ -1,0 +1,64 @@
+//! Where the machines of a run stand, and how fast their disks are. No repair changes that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use lock_node::Timing;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+
+use crate::network::Endpoint;
+use crate::plan::Plan;
+
+/// The lasting delays of a run. The default has none: one rack with fast disks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Site {
+    /// For each pair of endpoints, the lower one first.
+    pub(crate) round_trips: BTreeMap<(Endpoint, Endpoint), Duration>,
+    /// What each flush of a node takes in addition.
+    pub(crate) flushes: BTreeMap<Endpoint, Duration>,
+}
+
+impl Site {
+    /// Chooses delays within the limits that nodes support by default. Half of the seeds have none,
+    /// because a fast cluster grants more locks between two faults.
+    pub(crate) fn random(plan: &Plan) -> Self {
+        let mut rng = SmallRng::seed_from_u64(plan.seed.rotate_left(32));
+        let mut site = Self::default();
+        if rng.random_bool(0.5) {
+            return site;
+        }
+        let limit = Timing::default().max_round_trip();
+        let farthest = limit / rng.random_range(1..=3);
+        // A third of the values are the highest one, where errors are most likely.
+        let up_to = |most: Duration, rng: &mut SmallRng| most.mul_f64(rng.random_range(0.0..1.5)).min(most);
+        for node in 1..=plan.nodes {
+            for other in (node + 1..=plan.nodes).chain(101..=100 + plan.clients) {
+                site.round_trips.insert((node, other), up_to(farthest, &mut rng));
+            }
+            if rng.random_bool(0.3) {
+                site.flushes.insert(node, up_to(limit, &mut rng));
+            }
+        }
+        site
+    }
+
+    pub(crate) fn is_one_rack(&self) -> bool {
+        self.round_trips.is_empty() && self.flushes.is_empty()
+    }
+
+    pub(crate) fn round_trip(&self, one: Endpoint, other: Endpoint) -> Duration {
+        self.round_trips.get(&(one.min(other), one.max(other))).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn flush(&self, node: Endpoint) -> Duration {
+        self.flushes.get(&node).copied().unwrap_or_default()
+    }
+
+    /// The most that these delays add to a client's request: its own round trip, that of the
+    /// leader, the flush in progress and its own.
+    pub(crate) fn request_delay(&self) -> Duration {
+        let longest = [self.round_trips.values().max(), self.flushes.values().max()];
+        2 * longest.into_iter().flatten().sum::<Duration>()
+    }
+}
