@@ -15,11 +15,11 @@ use crate::grant::{Attempt, Grant};
 use crate::rules::{self, Acquired};
 use crate::session::KeepAlivePause;
 use crate::shared::Shared;
-use crate::transport::Transport;
+use crate::transport::{Answered, Transport};
 
 /// How long after its wait an acquire still looks for an answer: two elections of a busy cluster.
 const ANSWER_GRACE: Duration = Duration::from_secs(4);
-/// How long after the wait one node may take to answer.
+/// How long after its wait an acquire also asks the next node.
 const ACQUIRE_GRACE: Duration = Duration::from_millis(2_500);
 
 /// A client of the lock cluster. Clones share one session.
@@ -51,7 +51,7 @@ impl LockClient {
         Self::with_transport(Transport::new(&config)?.with_batching_delay(), &config)
     }
 
-    fn with_transport(transport: Transport, config: &ClientConfig) -> Result<Self, LockError> {
+    pub(crate) fn with_transport(transport: Transport, config: &ClientConfig) -> Result<Self, LockError> {
         let ttl = TtlMs::new(millis(config.ttl)).map_err(out_of_range("the time to live"))?;
         let label = Label::parse(&config.label).map_err(out_of_range("the label"))?;
         Ok(Self { shared: Arc::new(Shared::new(transport, ttl, label, config.token_floor)) })
@@ -81,10 +81,11 @@ impl LockClient {
         WaitMs::new(millis(wait)).map_err(out_of_range("the wait"))?;
         let names = LockNames::parse(names).map_err(out_of_range("the names"))?;
         let begun = Instant::now();
-        let deadline = begun + wait + ANSWER_GRACE;
+        // A far cluster needs time for three log entries: the session, the acquire and the end of its wait.
+        let deadline = || begun + wait + ANSWER_GRACE + 3 * self.answer_time();
         let mut has_new_session = false;
         loop {
-            let attempt = Attempt::begin(&self.shared, deadline).await?;
+            let attempt = Attempt::begin(&self.shared, deadline()).await?;
             let (session, acquire_id) = (&attempt.session, attempt.id);
             let next_try = || {
                 let wait = wait.saturating_sub(begun.elapsed());
@@ -93,8 +94,8 @@ impl LockClient {
                 let acquire = Acquire { acquire_id, names, wait_ms, traceparent };
                 (Call::Acquire(session.id, acquire), wait + ACQUIRE_GRACE)
             };
-            let (answer, in_doubt) = tokio::select! {
-                answer = self.shared.transport.call(deadline, next_try) => answer?,
+            let Answered { answer, in_doubt, .. } = tokio::select! {
+                answer = self.shared.transport.call(deadline(), next_try) => answer?,
                 () = session.lost() => continue,
             };
             match session.change(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
@@ -124,6 +125,12 @@ impl LockClient {
         let attempt = Attempt::begin(&self.shared, deadline).await?;
         let late = |_| LockError::unavailable("no answer in time");
         timeout_at(deadline, attempt.release()).await.map_err(late)?
+    }
+
+    /// Returns how long the leader took to open the session, or to answer its last keep-alive; zero before the
+    /// first answer. An acquire of a free lock takes about as long. Use it to fit your deadlines to a far cluster.
+    pub fn answer_time(&self) -> Duration {
+        self.shared.transport.answer_time()
     }
 
     /// Makes the tokens of later acquires higher than `token`. Call it when the storage has refused a write because it has

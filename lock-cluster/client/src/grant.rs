@@ -16,8 +16,9 @@ use crate::error::LockError;
 use crate::rules;
 use crate::session::{KeepAlivePause, Session};
 use crate::shared::Shared;
+use crate::transport::Answered;
 
-/// How long one node may take to release a lock. Short, because the next client is waiting for it.
+/// When a release also asks the next node. Short, because the next client is waiting for it.
 const RELEASE_MAX: Duration = Duration::from_millis(1_500);
 /// The pause before a release that the cluster had no room for is repeated.
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
@@ -67,7 +68,7 @@ async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> R
             answer = client.transport.call(deadline, next_try) => answer,
             () = session.lost() => return Err(LockError::SessionLost),
         };
-        let Ok((answer, _)) = answer else { continue };
+        let Ok(Answered { answer, .. }) = answer else { continue };
         match session.change(|rules| rules.released(id, answer)) {
             Some(result) => return Ok(result?),
             None => sleep(RELEASE_PAUSE).await,

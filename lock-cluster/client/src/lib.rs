@@ -23,6 +23,8 @@
 //!   before it sent the last successful keep-alive; the cluster counts from its arrival.
 //! * **A missing answer is an unknown outcome.** The client repeats the call with the same id, at the leader or at another
 //!   node, until the caller's deadline. The cluster remembers its answers.
+//! * **A late answer counts.** While the client asks other nodes, it still listens to a slow one. So a far
+//!   cluster needs no setting, only enough time: see [`ClientConfig::ttl`].
 //! * **Nothing remains.** An acquire that is dropped or times out is released in the background, and so is a dropped
 //!   [`Grant`].
 //! * **One connection.** All calls of a client share one connection to the leader (the *pipe*, see [`lock_api`]).
@@ -40,11 +42,13 @@ mod cluster;
 mod config;
 mod error;
 mod grant;
+mod link;
 mod pipe;
 pub mod rules;
 mod session;
 mod shared;
 mod transport;
+mod tries;
 
 pub use client::LockClient;
 pub use cluster::ClusterClient;

@@ -14,12 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock;
 use crate::rules;
-use crate::transport::Transport;
+use crate::transport::{Answered, Transport};
 
-/// How long one node may take to answer a keep-alive: a quarter of the time to live, within these limits.
+/// When a keep-alive also asks the next node: after a quarter of the time to live, within these limits.
 const KEEP_ALIVE_MIN: Duration = Duration::from_millis(250);
 const KEEP_ALIVE_MAX: Duration = Duration::from_millis(1_500);
-/// Without an answer the session ends by itself after its time to live.
+/// How much longer than a keep-alive a close may take. Without an answer, the session expires.
 const CLOSE_MAX: Duration = Duration::from_millis(1_500);
 /// How often the clock is read. Timers stop while the machine sleeps, so one timer until the end would fire too late.
 const CLOCK_EVERY: Duration = Duration::from_millis(250);
@@ -115,13 +115,8 @@ impl Session {
             self.until(|state| state.pauses == 0).await;
             let call = self.change(|rules| rules.keep_alive(clock::now()));
             let time = (self.look(rules::Session::ttl) / 4).clamp(KEEP_ALIVE_MIN, KEEP_ALIVE_MAX);
-            let mut sent_at = clock::now();
-            let next_try = || {
-                sent_at = clock::now();
-                (call.clone(), time)
-            };
-            match transport.call(Instant::now() + self.time_left(), next_try).await {
-                Ok((answer, _)) => {
+            match transport.call(Instant::now() + self.time_left(), || (call.clone(), time)).await {
+                Ok(Answered { answer, sent_at, .. }) => {
                     if let Err(problem) = &answer {
                         tracing::warn!(%problem, "the lock cluster rejected a keep-alive");
                     }
@@ -157,7 +152,7 @@ pub(crate) async fn run(session: Arc<Session>, transport: Arc<Transport>, closin
         }
         () = closing.cancelled() => {}
     }
-    let deadline = Instant::now() + session.time_left().min(CLOSE_MAX);
+    let deadline = Instant::now() + session.time_left().min(CLOSE_MAX + transport.answer_time());
     // Before the request is sent: the cluster may grant the locks to others before its answer arrives.
     session.change(rules::Session::lose);
     if let Err(error) = transport.call(deadline, || (Call::Close(session.id), CLOSE_MAX / 3)).await {

@@ -7,19 +7,23 @@ use std::time::Duration;
 use lock_api::{Call, Done, OpenSession};
 use lock_core::{AcquireId, FencingToken, Label, SessionId, TtlMs};
 use tokio::runtime::Handle;
+use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 use crate::error::LockError;
+use crate::rules;
 use crate::session::{self, Session};
-use crate::transport::Transport;
-use crate::{clock, rules};
+use crate::transport::{Answered, Transport};
 
-/// How long one node may take to open a session.
+/// When an open also asks the next node.
 const OPEN_MAX: Duration = Duration::from_millis(1_500);
+/// How long an open continues after the deadline of its caller. Otherwise callers with short deadlines, such
+/// as checks of readiness, would never get a session from a far cluster.
+const OPEN_GRACE: Duration = Duration::from_secs(15);
 /// How long a client that closes waits for releases in progress.
 const CLOSE_MAX: Duration = Duration::from_secs(3);
 
@@ -32,7 +36,7 @@ pub(crate) struct Shared {
     highest_token: AtomicU64,
     session: Mutex<Option<Arc<Session>>>,
     /// Locked while a session is opened, so that many first acquires at the same time open only one.
-    opening: tokio::sync::Mutex<()>,
+    opening: Arc<tokio::sync::Mutex<()>>,
     closing: CancellationToken,
     tasks: TaskTracker,
     /// For the release of a grant that is dropped outside of a runtime.
@@ -47,7 +51,7 @@ impl Shared {
             label,
             highest_token: AtomicU64::new(token_floor),
             session: Mutex::default(),
-            opening: tokio::sync::Mutex::default(),
+            opening: Arc::default(),
             closing: CancellationToken::new(),
             tasks: TaskTracker::new(),
             runtime: Handle::current(),
@@ -95,15 +99,21 @@ impl Shared {
             if let Some(attempt) = begin() {
                 return Ok(attempt);
             }
-            let late = |_| LockError::unavailable("no session could be opened in time");
-            let _opening = timeout_at(deadline, self.opening.lock()).await.map_err(late)?;
+            let opening = timeout_at(deadline, self.opening.clone().lock_owned()).await;
+            let opening = opening.map_err(|_| self.no_session())?;
             if let Some(attempt) = begin() {
                 return Ok(attempt);
             }
             // In its own task: a session that is opened after this future was dropped is still kept alive, and closed.
-            let opened = self.spawn(open_session(self.clone(), deadline)).await;
+            let task = self.spawn(open_session(self.clone(), deadline, opening));
+            let opened = timeout_at(deadline, task).await.map_err(|_| self.no_session())?;
             opened.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string())))?;
         }
+    }
+
+    fn no_session(&self) -> LockError {
+        let failure = self.transport.last_failure();
+        LockError::unavailable(failure.as_deref().unwrap_or("no session could be opened in time"))
     }
 }
 
@@ -115,19 +125,26 @@ impl Drop for Shared {
 }
 
 /// Opens a session and makes it the current one.
-async fn open_session(shared: Arc<Shared>, deadline: Instant) -> Result<(), LockError> {
+async fn open_session(
+    shared: Arc<Shared>,
+    deadline: Instant,
+    _opening: OwnedMutexGuard<()>,
+) -> Result<(), LockError> {
     // Completely random, because the id is a secret.
     let id = SessionId::new(Uuid::new_v4());
     let highest_token = shared.highest_token.load(Ordering::Relaxed);
     let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
     let open = OpenSession { ttl_ms: shared.ttl, label: shared.label.clone(), token_floor };
-    // A repeated open keeps the session alive, so its time counts from the try that was answered.
-    let mut sent_at = clock::now();
-    let next_try = || {
-        sent_at = clock::now();
-        (Call::Open(id, open.clone()), OPEN_MAX)
+    let next_try = || (Call::Open(id, open.clone()), OPEN_MAX);
+    let unwanted = async {
+        sleep_until(deadline).await;
+        shared.closing.cancelled().await;
     };
-    let (answer, _) = shared.transport.call(deadline, next_try).await?;
+    // A repeated open keeps the session alive, so its time counts from the try that was answered.
+    let Answered { answer, sent_at, .. } = tokio::select! {
+        answered = shared.transport.call(deadline + OPEN_GRACE, next_try) => answered?,
+        () = unwanted => return Err(shared.no_session()),
+    };
     let Done::Opened(opened) = answer? else {
         return Err(LockError::unavailable("a node sent the answer to another call"));
     };

@@ -3,34 +3,46 @@
 //! [`Route`] decides which node is asked and when. A waiting acquire cannot be interrupted to check whether its node is
 //! alive, because it would lose its place in the queue. Instead it moves on when another call, usually the
 //! keep-alive, finds a new leader.
+//!
+//! The time of a try only decides when the next node is asked. It ends neither the try ([`Tries`]) nor a
+//! connection that is being opened ([`Link`]). So the same times work at any distance.
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Answer, BATCHING_DELAY, Call, Leader, PATH, PROTOCOL, Problem, Reason};
+use lock_api::{Answer, BATCHING_DELAY, Call, Done, Leader, PATH, PROTOCOL, Problem, Reason};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, header};
 use serde::Deserialize;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::clock;
 use crate::config::ClientConfig;
 use crate::error::LockError;
+use crate::link::Link;
 use crate::pipe::Pipe;
 use crate::rules::{NodeUrl, Nodes, Route};
+use crate::tries::Tries;
 
-/// Short, so that a missing machine does not use up the wait of a caller.
-const CONNECT_MAX: Duration = Duration::from_millis(800);
-/// The same with the upgrade to a pipe.
-const OPEN_PIPE_MAX: Duration = Duration::from_millis(1_200);
+/// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the nodes support.
+const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 /// The reply of one node: its answer, or why there is none.
 pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
-/// The connection to one node. Locked while it is opened, so that many first calls at the same time open only one.
-type Slot = Arc<tokio::sync::Mutex<Option<Arc<Pipe>>>>;
+/// How a call has ended.
+#[derive(Debug)]
+pub(crate) struct Answered {
+    pub(crate) answer: Answer,
+    /// Whether another try may have been carried out.
+    pub(crate) in_doubt: bool,
+    /// When the successful try was sent, by [`clock::now`]. It need not be the last try. Zero after an error.
+    pub(crate) sent_at: Duration,
+}
 
 /// The nodes and the connections to them.
 #[derive(Debug)]
@@ -39,7 +51,9 @@ pub(crate) struct Transport {
     token: Option<String>,
     has_batching_delay: bool,
     nodes: watch::Sender<Nodes>,
-    pipes: Mutex<BTreeMap<NodeUrl, Slot>>,
+    links: Mutex<BTreeMap<NodeUrl, Arc<Link>>>,
+    answer_time_ms: AtomicU64,
+    last_failure: Mutex<Option<String>>,
     silence: Arc<Notify>,
 }
 
@@ -57,7 +71,9 @@ impl Transport {
             token: config.token.clone(),
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
-            pipes: Mutex::default(),
+            links: Mutex::default(),
+            answer_time_ms: AtomicU64::new(0),
+            last_failure: Mutex::default(),
             silence: Arc::default(),
         })
     }
@@ -71,72 +87,73 @@ impl Transport {
         self.nodes.borrow().urls().to_vec()
     }
 
+    /// Returns how long the leader took to answer the last open or keep-alive.
+    pub(crate) fn answer_time(&self) -> Duration {
+        Duration::from_millis(self.answer_time_ms.load(Ordering::Relaxed))
+    }
+
+    /// Returns why the last failed try of any call has failed.
+    pub(crate) fn last_failure(&self) -> Option<String> {
+        self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Makes a call until there is an answer or the deadline has passed. `next_try` returns the call and the time for one
-    /// try. The `bool` says whether an earlier try may have been carried out.
+    /// try.
     pub(crate) async fn call(
         &self,
         deadline: Instant,
         mut next_try: impl FnMut() -> (Call, Duration),
-    ) -> Result<(Answer, bool), LockError> {
+    ) -> Result<Answered, LockError> {
         let send = |node| {
             let (call, time) = next_try();
             (self.send(node, call), time)
         };
-        self.ask_nodes(deadline, send).await
+        let (answer, in_doubt) = self.ask_nodes(deadline, send).await?;
+        let sent_at = answer.as_ref().map_or(Duration::ZERO, |(_, sent_at)| *sent_at);
+        Ok(Answered { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
     }
 
-    /// Asks one node after the other until there is an answer or the deadline has passed.
+    /// Asks one node after the other until there is an answer or the deadline has passed. The `bool` says
+    /// whether another try may have been carried out.
     pub(crate) async fn ask_nodes<T, F: Future<Output = Reply<T>>>(
         &self,
         deadline: Instant,
         mut send: impl FnMut(NodeUrl) -> (F, Duration),
     ) -> Result<(Result<T, Problem>, bool), LockError> {
-        let mut route = Route::default();
-        let mut failure = "there was no time to ask".to_owned();
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return Err(LockError::Unavailable { detail: failure });
-            }
+        let (mut route, mut tries) = (Route::default(), Tries::new());
+        let mut failure = None;
+        while Instant::now() < deadline {
             let node = route.node(&self.nodes.borrow(), &mut rand::rng());
             let mut nodes = self.nodes.subscribe();
-            let (reply, time) = send(node.clone());
-            let reply = tokio::select! {
-                reply = timeout(time.min(left), reply) => reply,
+            let due_at = tries.ask(&node, &mut send);
+            let replied = tokio::select! {
+                replied = timeout_at(due_at.min(deadline), tries.reply()) => replied,
                 () = other_leader(&mut nodes, &node) => {
                     route.follow_leader();
                     continue;
                 }
             };
-            let reply = match reply {
-                Ok(Ok(answer)) => {
-                    if let Err(problem) = &answer {
-                        failure = format!("{node}: {problem}");
-                    }
-                    Some(answer)
-                }
-                Ok(Err(error)) => {
-                    failure = format!("{node}: {error}");
-                    None
-                }
-                Err(_) => {
-                    failure = format!("{node} did not answer in time");
-                    None
-                }
+            let (node, reply) = replied.unwrap_or_else(|_| (node, Err("no answer in time".to_owned())));
+            failure = match &reply {
+                Ok(Ok(_)) => None,
+                Ok(Err(problem)) => Some(format!("{node}: {problem}")),
+                Err(error) => Some(format!("{node}: {error}")),
             };
-            let step = route.replied(&self.nodes.borrow(), node.clone(), reply, &mut rand::rng());
-            match step {
+            let step = route.replied(&self.nodes.borrow(), node.clone(), reply.ok(), &mut rand::rng());
+            let pause = match step {
                 ControlFlow::Break(answer) => {
                     self.nodes.send_if_modified(|nodes| nodes.learn(&node, &answer));
                     return Ok((answer, route.in_doubt()));
                 }
-                ControlFlow::Continue(pause) if pause.is_zero() => {}
+                ControlFlow::Continue(pause) => pause,
+            };
+            self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&failure);
+            if !pause.is_zero() {
                 // Ends early when another call finds the leader.
-                ControlFlow::Continue(pause) => {
-                    let _ = timeout(pause, other_leader(&mut nodes, &node)).await;
-                }
+                let _ = timeout(pause, other_leader(&mut nodes, &node)).await;
             }
         }
+        Err(LockError::unavailable(failure.as_deref().unwrap_or("there was no time to ask")))
     }
 
     /// A request to one node.
@@ -153,40 +170,52 @@ impl Transport {
         self.silence.notified().await;
     }
 
-    async fn send(&self, node: NodeUrl, call: Call) -> Reply<lock_api::Done> {
-        let slot = {
-            let mut pipes = self.pipes.lock().unwrap_or_else(PoisonError::into_inner);
-            pipes.entry(node.clone()).or_default().clone()
+    /// Makes one try. Returns its result, and when it was sent.
+    async fn send(&self, node: NodeUrl, call: Call) -> Reply<(Done, Duration)> {
+        let link = self.link(node);
+        let pipe = match link.pipe().await? {
+            Ok(pipe) => pipe,
+            Err(problem) => return Ok(Err(problem)),
         };
-        let mut slot = slot.lock().await;
-        let pipe = match slot.as_ref().filter(|pipe| pipe.is_open()) {
-            Some(pipe) => pipe.clone(),
-            None => match timeout(OPEN_PIPE_MAX, self.open_pipe(&node)).await {
-                Ok(Ok(Ok(pipe))) => slot.insert(Arc::new(pipe)).clone(),
-                Ok(Ok(Err(problem))) => return Ok(Err(problem)),
-                Ok(Err(error)) => return Err(error),
-                Err(_) => return Err("no connection in time".to_owned()),
-            },
-        };
-        drop(slot);
-        pipe.call(call).await.map_or_else(|| Err("the connection has ended".to_owned()), Ok)
+        let (sent_at, begun) = (clock::now(), Instant::now());
+        let answer = pipe.call(call).await.ok_or("the connection has ended")?;
+        if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
+            self.answer_time_ms.store(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
+        }
+        Ok(answer.map(|done| (done, sent_at)))
     }
 
-    async fn open_pipe(&self, node: &str) -> Reply<Pipe> {
+    /// Returns the link that all calls to `node` share. Replaces one that has failed.
+    fn link(&self, node: NodeUrl) -> Arc<Link> {
+        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        match links.get(&node) {
+            Some(link) if !link.has_failed() => link.clone(),
+            failed => {
+                let link = Arc::new(Link::open(self.open_pipe(&node), failed.map(Arc::as_ref)));
+                links.insert(node, link.clone());
+                link
+            }
+        }
+    }
+
+    fn open_pipe(&self, node: &str) -> impl Future<Output = Reply<Pipe>> + use<> {
         let request = self.request(Method::GET, &format!("{node}{PATH}"));
         let mut request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, PROTOCOL);
         if self.has_batching_delay {
             request = request.header("prefer", BATCHING_DELAY);
         }
-        let response = request.send().await.map_err(root_cause)?;
-        match response.status() {
-            StatusCode::SWITCHING_PROTOCOLS => {
-                let connection = response.upgrade().await.map_err(root_cause)?;
-                Ok(Ok(Pipe::new(connection, self.silence.clone())))
+        let silence = self.silence.clone();
+        async move {
+            let response = request.send().await.map_err(root_cause)?;
+            match response.status() {
+                StatusCode::SWITCHING_PROTOCOLS => {
+                    let connection = response.upgrade().await.map_err(root_cause)?;
+                    Ok(Ok(Pipe::new(connection, silence)))
+                }
+                // All nodes have the same token.
+                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
+                _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
             }
-            // All nodes have the same token.
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
-            _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
         }
     }
 }
@@ -238,3 +267,6 @@ pub(crate) fn root_cause(error: reqwest::Error) -> String {
     }
     cause.to_string()
 }
+
+#[cfg(test)]
+mod tests;

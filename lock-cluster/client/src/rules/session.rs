@@ -112,7 +112,7 @@ impl Session {
         Call::KeepAlive(self.id, KeepAlive { acknowledged: self.acknowledging.map(AcquireId::new) })
     }
 
-    /// Handles the answer to a keep-alive whose last try was sent at `sent_at`.
+    /// Handles the answer to a keep-alive. The try that was answered was sent at `sent_at`.
     pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, answer: Answer) {
         match answer {
             // Too late: callers may have seen the loss already.
