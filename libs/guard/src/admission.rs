@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use lock_client::ClientConfig;
 use serde_json::Value;
 use service_db::{Agreement, Db, Proposal};
@@ -21,8 +22,10 @@ use crate::GuardError;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The pause between two checks while a start or a request waits for the result.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// How long one lock node may take to name its cluster.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long one lock node may take to name its cluster: a new connection and a request on the slowest network.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+/// When the next lock node is asked, too.
+const NEXT_NODE_AFTER: Duration = Duration::from_secs(1);
 /// Long enough for the other instances to notice a new cluster, and for the database to notice that a process has ended.
 pub(crate) const ADMITTED_WITHIN: Duration = Duration::from_secs(4);
 
@@ -122,7 +125,7 @@ struct Checker {
 impl Checker {
     fn new(cluster: &ClientConfig, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<Self> {
         let urls: Vec<_> = cluster.urls.iter().filter_map(|url| http_url(url).ok()).collect();
-        let mut http = service_kit::http_client_builder().timeout(ANSWER_MAX);
+        let mut http = service_kit::http_client_builder().connect_timeout(ANSWER_MAX).timeout(ANSWER_MAX);
         if !urls.iter().any(|url| url.starts_with("https:")) {
             // Reading the system's certificates would delay each start.
             http = http.tls_certs_only([]);
@@ -164,17 +167,30 @@ impl Checker {
     }
 
     async fn ask_nodes(&mut self) -> Option<i32> {
-        for _ in 0..self.urls.len() {
-            let mut request = self.http.get(format!("{}/v1/cluster", self.urls[0]));
+        let mut questions = Vec::new();
+        for (at, url) in self.urls.iter().enumerate() {
+            let mut request = self.http.get(format!("{url}/v1/cluster"));
             if let Some(token) = &self.token {
                 request = request.bearer_auth(token);
             }
-            if let Some(cluster) = cluster_of(request).await {
-                return Some(cluster);
-            }
-            self.urls.rotate_left(1);
+            questions.push(async move { Some((at, cluster_of(request).await?)) });
         }
-        None
+        let (at, cluster) = first_answer(questions).await?;
+        self.urls.rotate_left(at);
+        Some(cluster)
+    }
+}
+
+/// Begins each question when the one before has failed or is late. A late answer still counts.
+async fn first_answer<T>(questions: Vec<impl Future<Output = Option<T>>>) -> Option<T> {
+    let (mut questions, mut open) = (questions.into_iter(), FuturesUnordered::new());
+    loop {
+        open.extend(questions.next());
+        match timeout(NEXT_NODE_AFTER, open.next()).await {
+            Ok(Some(Some(answer))) => return Some(answer),
+            Ok(None) => return None,
+            Ok(Some(None)) | Err(_) => {}
+        }
     }
 }
 
@@ -182,4 +198,20 @@ async fn cluster_of(request: reqwest::RequestBuilder) -> Option<i32> {
     let status: Value = request.send().await.ok()?.json().await.ok()?;
     let digits = status["cluster_id"].as_str()?.replace('-', "");
     Some(u128::from_str_radix(&digits, 16).ok()? as i32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frozen_node_is_passed_over_and_the_late_answer_of_a_far_one_counts() {
+        let after = async |seconds, answer| {
+            sleep(Duration::from_secs(seconds)).await;
+            answer
+        };
+        let questions = vec![after(60, Some("frozen")), after(4, Some("far")), after(0, None)];
+        assert_eq!(first_answer(questions).await, Some("far"));
+        assert_eq!(first_answer(vec![after(0, None), after(4, None)]).await, None);
+    }
 }

@@ -20,7 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 use service_db::Db;
 use service_kit::traces;
 use tokio::sync::{OnceCell, Semaphore};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
 use crate::admission::{ADMITTED_WITHIN, Admission};
@@ -32,6 +32,8 @@ const CHECK_WITHIN: Duration = Duration::from_millis(1_800);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// How often the waiting requests check that the cluster still has a majority.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
+/// A slow cluster gets this many of its measured answer times, if that is longer than the limits above.
+const ANSWER_TIMES: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -44,6 +46,7 @@ pub(crate) struct Cluster {
     answered_at: Mutex<Instant>,
     /// One waiting request checks the cluster for all.
     checking: Semaphore,
+    slow_checks: SlowChecks,
 }
 
 impl HeldLock for Grant {
@@ -102,6 +105,7 @@ impl Cluster {
             admission: OnceCell::new(),
             answered_at: Mutex::new(Instant::now()),
             checking: Semaphore::new(1),
+            slow_checks: SlowChecks::default(),
         }
     }
 
@@ -131,8 +135,9 @@ impl Cluster {
         let called = Instant::now();
         loop {
             let silent_for = called.max(*self.answered_at()).elapsed();
-            let Some(left) = SILENCE_MAX.checked_sub(silent_for) else {
-                return GuardError::LockUnavailable(format!("no majority has answered for {SILENCE_MAX:?}"));
+            let limit = SILENCE_MAX.max(ANSWER_TIMES * client.answer_time());
+            let Some(left) = limit.checked_sub(silent_for) else {
+                return GuardError::LockUnavailable(format!("no majority has answered for {limit:?}"));
             };
             let pause = sleep(left.min(CHECK_EVERY));
             if silent_for >= CHECK_EVERY
@@ -151,7 +156,12 @@ impl Cluster {
 
     /// Whether a lock could be acquired now.
     pub(crate) async fn check(&self) -> Result<(), LockError> {
-        self.client().await?.check(CHECK_WITHIN).await
+        let client = self.client().await?.clone();
+        let needed = ANSWER_TIMES * client.answer_time();
+        if needed <= CHECK_WITHIN {
+            return client.check(CHECK_WITHIN).await;
+        }
+        self.slow_checks.run(async move { client.check(needed).await }).await
     }
 
     async fn client(&self) -> Result<&LockClient, LockError> {
@@ -172,6 +182,28 @@ impl Cluster {
     }
 }
 
+/// The readiness checks of a cluster that may need longer than [`CHECK_WITHIN`] for an answer.
+#[derive(Debug, Default)]
+struct SlowChecks {
+    last_error: Arc<Mutex<Option<LockError>>>,
+}
+
+impl SlowChecks {
+    /// Runs `check` to its end in the background. If it is late, returns the result of an earlier check.
+    async fn run(
+        &self,
+        check: impl Future<Output = Result<(), LockError>> + Send + 'static,
+    ) -> Result<(), LockError> {
+        let last_error = self.last_error.clone();
+        let task = tokio::spawn(async move {
+            let result = check.await;
+            *last_error.lock() = result.err();
+        });
+        _ = timeout(CHECK_WITHIN, task).await;
+        self.last_error.lock().clone().map_or(Ok(()), Err)
+    }
+}
+
 fn refused(error: LockError) -> GuardError {
     match error {
         LockError::Held | LockError::WaitTimeout => GuardError::WaitTimeout,
@@ -180,5 +212,22 @@ fn refused(error: LockError) -> GuardError {
         | LockError::SessionLost
         | LockError::NotFound { .. }
         | LockError::Invalid { .. } => GuardError::LockUnavailable(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_late_result_of_a_check_answers_the_next_one() {
+        let checks = SlowChecks::default();
+        let late = async |result| {
+            sleep(CHECK_WITHIN * 3 / 2).await;
+            result
+        };
+        assert_eq!(checks.run(late(Err(LockError::SessionLost))).await, Ok(()));
+        assert_eq!(checks.run(late(Ok(()))).await, Err(LockError::SessionLost));
+        assert_eq!(checks.run(late(Ok(()))).await, Ok(()));
     }
 }
