@@ -39,7 +39,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
 
@@ -48,7 +48,8 @@ ANSWER_BYTES_MAX = 65536
 
 # All times are in seconds.
 WAIT_MAX = 60.0  # the cluster's limit
-ANSWER_TIME = 1.0  # for one node; then the next one is asked
+ANSWER_TIME = 1.0  # for one node; then the next one is asked, too
+LATE_ANSWER_TIME = 10.0  # how much longer the connection or the answer of a slow node may take
 LAST_ANSWER_TIME = 0.5  # for an answer that is on its way when a wait ends or is cancelled
 ELECTION_TIME = 4.0  # how long the end of a block waits for a leader to confirm the release
 KEEP_ALIVE_MAX = 2.0  # between two keep-alives of a long session; they also find a new leader
@@ -81,6 +82,9 @@ class LockClient:
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
     client token, if it has one. `label` names this client in `lockctl list`.
 
+    Far nodes need no setting, only time. Make `ttl` and `wait` at least 30 round trips long, such as 10 seconds for 300 ms.
+    With less, a change of leader can cost you the lock.
+
     Create one client when your module is imported. It also works in each forked worker, as with `gunicorn --preload`.
     A lock that the parent holds during the fork stays with the parent: the child neither releases it nor keeps it alive.
 
@@ -112,7 +116,7 @@ class LockClient:
 
         Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to outlast the
         election of a new leader. If the nodes do not answer, the error can come about half a second later, and a wait below
-        one second counts as one second.
+        one second counts as one second. Nodes that were slow before get more time: four times that of their last answer.
 
         In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run during the
         wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise a RuntimeError there,
@@ -297,7 +301,9 @@ class _Request:
         return self._released_at < math.inf or self._owner() is None or self._background is not _background()
 
     def is_overdue(self) -> bool:
-        return _now() > min(self.retry_until, self._released_at) + LAST_ANSWER_TIME
+        # Even without a wait, a far client needs four answers: two from followers, the session and the grant.
+        grace = max(LAST_ANSWER_TIME, 4 * self.client._cluster.measured_time)
+        return _now() > min(self.retry_until, self._released_at) + grace
 
     def _wake(self) -> None:
         if self._has_turn:
@@ -455,8 +461,17 @@ class _Call:
     path: str
     body: object
     give_up: Callable[[], bool]  # also stops the wait for an answer
-    retry_until: float = math.inf  # a round through the nodes that ends after this time is the last
+    retry_until: float = math.inf  # a round through the nodes that ends after this time is the last, unless a try is open
     wait: float = 0  # how long the leader may keep the call in its queue
+    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open
+
+
+@dataclass
+class _Try:
+    """One request to one node. A slow leader looks like a paused one, so the try stays open while other nodes are asked."""
+
+    node: _Node
+    due_at: float  # when the next node is asked, by `time.monotonic`
 
 
 @dataclass
@@ -496,6 +511,7 @@ class _Cluster:
         if not token.isprintable():
             raise ValueError("the token must be one line of text")
         self.failure = ""  # the last one since a leader has answered
+        self.measured_time = 0.0  # of the last answer to a request without a wait
         self._nodes = nodes
         self._leader = nodes[0]
         self._token = token
@@ -504,12 +520,17 @@ class _Cluster:
 
     async def call(self, call: _Call) -> _Answer:
         """Sends the same request to one node after the other, until the leader answers it."""
-        while not call.give_up():
-            if answer := await self._ask_each_node(call):
-                return answer
-            if _now() > call.retry_until:
-                break
-            await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
+        try:
+            while not call.give_up():
+                if answer := await self._ask_each_node(call):
+                    return answer
+                if _now() > call.retry_until and not call.tries:
+                    break
+                await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
+        finally:
+            for sending in call.tries:
+                sending.cancel()
+                sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
         raise _no_leader(self.failure or "no answer")
 
     async def _ask_each_node(self, call: _Call) -> _Answer | None:
@@ -517,14 +538,15 @@ class _Cluster:
         untrusted = 0
         for node in nodes:
             try:
-                answer = await self._send_while_useful(node, call)
+                if (sending := await self._send_while_useful(node, call)) is None:
+                    return None
+                node = call.tries.pop(sending).node  # another one, if its answer is late
+                answer = sending.result()
             except (OSError, ValueError, asyncio.TimeoutError, http.client.HTTPException) as error:
                 # The outcome is unknown. A retry is safe, because the cluster recognizes the ids.
                 self.failure = f"{node}: {_printable(str(error)) or 'no answer'}"
                 untrusted += isinstance(error, ssl.SSLCertVerificationError)
                 continue
-            if answer is None:
-                return None
             if answer.is_final:
                 self._leader, self.failure = node, ""
                 return answer
@@ -548,20 +570,24 @@ class _Cluster:
                 return _Node.parse(url)
         return None
 
-    async def _send_while_useful(self, node: _Node, call: _Call) -> _Answer | None:
+    async def _send_while_useful(self, node: _Node, call: _Call) -> asyncio.Task[_Answer] | None:
+        """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends, at any node."""
         leader = self._leader
-        sending = asyncio.create_task(self._send(node, call))
+        current = next((sent for sent in call.tries.values() if sent.node == node and sent.due_at > time.monotonic()), None)
         # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
         while not call.give_up() and self._leader in (leader, node):
-            await asyncio.wait([sending], timeout=CHECK_EVERY)
-            if sending.done():
-                return sending.result()
-        sending.cancel()
-        sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
+            if current is None:
+                current = _Try(node, time.monotonic() + self._answer_time)
+                call.tries[asyncio.create_task(self._send(current, call))] = current
+            ended, _ = await asyncio.wait(call.tries, timeout=CHECK_EVERY, return_when=asyncio.FIRST_COMPLETED)
+            if ended:
+                return next(sending for sending in call.tries if sending in ended)
+            if time.monotonic() >= current.due_at:
+                raise asyncio.TimeoutError
         return None
 
-    async def _send(self, node: _Node, call: _Call) -> _Answer:
-        sent_at = _now()
+    async def _send(self, current: _Try, call: _Call) -> _Answer:
+        node, begun = current.node, time.monotonic()
         body = "" if call.body is None else json.dumps(call.body)
         lines = [f"{call.method} {call.path} HTTP/1.1", f"Host: {node}", "Connection: close"]
         lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
@@ -569,19 +595,27 @@ class _Cluster:
             lines.append(f"Authorization: Bearer {self._token}")
         reader, writer = await self._connect(node)
         try:
+            sent_at = _now()
+            current.due_at = time.monotonic() + call.wait + self._answer_time
             writer.write("\r\n".join([*lines, "", body]).encode("latin-1"))
             # Only the first byte may take as long as the wait. The rest has one limit, however slowly it arrives.
-            first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time)
-            return await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
+            first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time + LATE_ANSWER_TIME)
+            answer = await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
+            # A follower answers sooner than the leader, which needs a majority. So its answer never lowers the time.
+            if not call.wait:
+                self.measured_time = max(time.monotonic() - begun, 0 if answer.is_final else self.measured_time)
+            return answer
         finally:
             writer.transport.abort()
 
     async def _connect(self, node: _Node) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         failure: Exception = OSError("the host name was not found")
-        for address in await _background().addresses(node.host, self._answer_time):
+        addresses = await _background().addresses(node.host, LATE_ANSWER_TIME)
+        for address in addresses:
+            extra_time = LATE_ANSWER_TIME if address == addresses[-1] else 0
             opening = asyncio.open_connection(address, node.port, ssl=self._tls, server_hostname=node.host if self._tls else None)
             try:
-                return await asyncio.wait_for(opening, self._answer_time)
+                return await asyncio.wait_for(opening, self._answer_time + extra_time)
             except ssl.SSLError:
                 raise
             except (OSError, asyncio.TimeoutError) as error:
