@@ -30,6 +30,16 @@ pub(super) struct NodeStatus {
     status: ClusterStatus,
     /// The program that hosts the node.
     hosted_by: Option<String>,
+    /// How far the other members are from this one. Empty if it has not measured that.
+    #[serde(default)]
+    round_trips: Vec<MemberRoundTrip>,
+}
+
+/// The time of a message to another member and of its answer.
+#[derive(Serialize, Deserialize, ToSchema)]
+struct MemberRoundTrip {
+    id: u64,
+    round_trip_ms: Option<f64>,
 }
 
 /// The part of a list's query that the front door checks. The node checks the rest.

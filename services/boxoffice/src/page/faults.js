@@ -15,6 +15,8 @@ const SWITCHES = [
 let armed = new Set();
 /** The points at which every instance fails every time. */
 let failing = new Set();
+/** The points of the last reading. */
+let points = [];
 const listeners = [];
 /** The changes that have ended, and those in progress. A reading that overlaps with one may be out of date. */
 let changes = 0;
@@ -40,6 +42,7 @@ export async function refresh() {
   const before = changes;
   const { ok, body } = await ask("GET", "/v1/faults");
   if (!ok || changing || changes !== before) return;
+  points = body.enabled ? body.points : [];
   // A rule with a scope is for one event: the sale to the room has one.
   armed = new Set(body.points.filter(({ rule }) => rule && !rule.scope).map(({ point }) => point));
   const fails = ({ rule, armed, instances }) => rule?.effect.startsWith("error") && rule.percent === 100 && !rule.scope && armed === instances;
@@ -70,6 +73,9 @@ export async function set(point, rule) {
 
 /** Returns the ids of the isolated lock nodes. */
 export const isolated = () => [...failing].filter((point) => point.startsWith("raft.peer/")).map((point) => Number(point.split("/")[1]));
+
+/** Returns a point as it was last read, or nothing if the shop does not offer it. */
+export const stateOf = (name) => points.find(({ point }) => point === name);
 
 /** Calls `listener` whenever the faults may have changed. */
 export const onChange = (listener) => listeners.push(listener);

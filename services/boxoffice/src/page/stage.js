@@ -7,6 +7,7 @@ import * as faults from "./faults.js";
 import { followInvitation, invitation } from "./invitation.js";
 import { drawPoll, showLab } from "./lab.js";
 import { Lane } from "./lane.js";
+import * as distance from "./explore/distance.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
 import { dismiss, succeeded } from "./explore/notice.js";
@@ -133,7 +134,7 @@ function receiveCleared(at) {
     lane.empty(lane.strategy, 0);
   }
   byId("send").reset();
-  for (const view of [log, steps]) view.clear();
+  for (const view of [distance, log, steps]) view.clear();
   dismiss();
   faults.refresh();
   showRounds();

@@ -10,6 +10,7 @@ import { find, whileShown } from "../view.js";
 import { translate } from "../words.js";
 import * as audit from "./audit.js";
 import * as buy from "./buy.js";
+import * as distance from "./distance.js";
 import * as events from "./events.js";
 import { explainRefusals } from "./forms.js";
 import * as log from "./log.js";
@@ -17,7 +18,7 @@ import * as money from "./money.js";
 import * as steps from "./steps.js";
 
 const FAULTS_REFRESH_MS = 2000;
-const showsFaults = () => ["#cluster", "#faults", "#log", "#lock"].includes(location.hash);
+const showsFaults = () => ["#cluster", "#faults", "#distance", "#log", "#lock"].includes(location.hash);
 
 function showView() {
   const { hash } = location;
@@ -42,9 +43,9 @@ translate();
 switchTheme();
 refuseSeparators();
 explainRefusals();
-for (const part of [faults, money, log, steps, events, buy, audit, seats]) part.start();
-// The line of states counts isolated nodes in every view, so it must learn when they are back.
-whileShown(document.body, FAULTS_REFRESH_MS, async () => (faults.isolated().length || showsFaults()) && faults.refresh());
+for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();
+// The line of states shows isolated and distant nodes in every view, so it must learn when they are back.
+whileShown(document.body, FAULTS_REFRESH_MS, async () => (faults.isolated().length || distance.isSet() || showsFaults()) && faults.refresh());
 find(".skip").addEventListener("click", () => find("main").focus());
 addEventListener("hashchange", showView);
 showView();

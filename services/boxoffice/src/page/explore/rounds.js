@@ -12,7 +12,7 @@ import { ifEnglish, t } from "../words.js";
  * @property {string} status
  * @property {import("../verdicts.js").Request} request
  * @property {{ phase: string, answered: number, expected: number, outcomes: Record<string, number> }} progress
- * @property {import("../verdicts.js").Result} [result]
+ * @property {import("../verdicts.js").Result & { purchases_per_s: number }} [result]
  * @property {string} [detail]
  * @property {string} [next] the second round that `request.then` has started
  */
@@ -32,7 +32,7 @@ const PHASES = {
  * Runs a round to its end, and the second one if `request.then` names one. The front door starts that, so a reload does not
  * lose it. Returns the last answer.
  * @param {object} request
- * @returns {Promise<{ ok: boolean, status: number, words: string }>}
+ * @returns {Promise<{ ok: boolean, status: number, words: string, body?: Round }>}
  */
 export async function play(request) {
   // No test purchase first: the buyers themselves shall meet an election.

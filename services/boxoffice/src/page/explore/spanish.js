@@ -264,4 +264,23 @@ Object.assign(SPANISH, {
   "The result": "El resultado",
   "Votes: {0}": "Votos: {0}",
   "the right answer": "la respuesta correcta",
+
+  // the panel "Distance"
+  "Distance": "Distancia",
+  "What does the distance between the lock nodes cost?": "¿Cuánto cuesta la distancia entre los nodos de bloqueo?",
+  "Measure": "Medir",
+  "Where the nodes are": "Dónde están los nodos",
+  "One purchase": "Una compra",
+  "Sales per second of one event": "Ventas por segundo de un evento",
+  "No delay": "Sin retraso",
+  "One building": "Un edificio",
+  "One region": "Una región",
+  "Two continents": "Dos continentes",
+  "round trip: +{0}": "ida y vuelta: +{0}",
+  "raft: three locks": "raft: tres bloqueos",
+  "atomic: no lock": "atomic: sin bloqueo",
+  "Measured round trip to the nearest node: {0}": "Ida y vuelta medida al nodo más cercano: {0}",
+  "This shop cannot delay the messages.": "Esta tienda no puede retrasar los mensajes.",
+  "Only the messages between the nodes are delayed. The services and the database stay beside the leader.":
+    "Solo se retrasan los mensajes entre los nodos. Los servicios y la base de datos siguen junto al líder.",
 });
