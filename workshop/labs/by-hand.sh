@@ -34,11 +34,15 @@ audit() { # audit LABEL: waits until the purchases of $event have ended, and cou
   must "$shop/v1/audit/$event?wait=20s"
   echo "$1: sold $(field sold), double_charged $(field double_charged)"
 }
-round() { # round STRATEGY SEATS BUYERS: the shop sends all buyers at the same moment
+round() { # round STRATEGY SEATS BUYERS [CHARGE_STRATEGY]: the shop sends all buyers at the same moment
   must "$shop/v1/rounds" \
-    -d '{"strategy": "'"$1"'", "charge_strategy": "unique", "capacity": '"$2"', "buyers": '"$3"', "retry_storm": false}'
+    -d '{"strategy": "'"$1"'", "charge_strategy": "'"${4:-unique}"'", "capacity": '"$2"', "buyers": '"$3"', "retry_storm": false}'
   while [ "$(field status)" = running ]; do sleep 0.5; must "$shop/v1/rounds/$(field id)"; done
   echo "$1: $(field reason || field detail)"
+}
+speed() { # speed STRATEGY CHARGE_STRATEGY BUYERS: all buyers come at the same moment, and there is a seat for each
+  round "$1" "$3" "$3" "$2" >/dev/null
+  echo "$1: sold $(field sold), $(field purchases_per_s) per second"
 }
 
 find_parts() { # exports the URLs of the shop's parts, whose ports differ if several shops share a computer
@@ -66,6 +70,10 @@ isolate() { # isolate NODE: until reconnect, or until the block ends
   must "$shop/v1/faults/raft.peer/$1" -X PUT -d '{"effect": "error=503"}'
 }
 reconnect() { for id in 1 2 3; do must "$shop/v1/faults/raft.peer/$id" -X DELETE; done; }
+distance() { # distance MILLISECONDS: adds this to each round trip between the lock nodes, until the block ends
+  trap 'must "$shop/v1/faults/raft.round-trip" -X DELETE' EXIT
+  must "$shop/v1/faults/raft.round-trip" -X PUT -d '{"effect": "delay='"$1"'ms"}'
+}
 
 open_session() { # open_session ID MILLISECONDS
   token=${LOCK_CLIENT_TOKEN-} must "$node/v1/sessions/$1" -X PUT -d '{"ttl_ms": '"$2"'}'

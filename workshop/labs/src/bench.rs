@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use buyers::shop::CutOwner;
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, ShopError, Tether};
 use exercises::Lang;
 use reqwest::Method;
@@ -48,6 +49,7 @@ pub(crate) struct Bench {
     /// The shop that was started for this lab, and the folder of its data.
     pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
     has_isolated: AtomicBool,
+    has_delayed: AtomicBool,
     /// For all programs that the lab starts.
     pub(crate) tether: Tether,
 }
@@ -93,6 +95,7 @@ impl Bench {
             findings: Findings::default(),
             own,
             has_isolated,
+            has_delayed: AtomicBool::new(false),
             tether: Tether::new()?,
         };
         let url = input::without_password(&url);
@@ -102,10 +105,13 @@ impl Bench {
         Ok(bench)
     }
 
-    /// Connects the lock nodes again, and stops a shop that was started for this lab.
+    /// Ends the faults of the lock nodes, and stops a shop that was started for this lab.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
+        }
+        if self.has_delayed.load(Relaxed) {
+            self.end_delay().await?;
         }
         match self.own {
             Some((shop, _dir)) => {
@@ -125,10 +131,21 @@ impl Bench {
 
     /// Shows a part of the lab on the page.
     pub(crate) async fn show(&self, title: &str, page: &Page, part: Part) -> Result<(), ShopError> {
+        self.show_with(&self.findings, title, page, part).await
+    }
+
+    /// Like [`Bench::show`], for a second experiment with its own findings.
+    pub(crate) async fn show_with(
+        &self,
+        findings: &Findings,
+        title: &str,
+        page: &Page,
+        part: Part,
+    ) -> Result<(), ShopError> {
         let put = |lab: &Value| {
             self.stage.send("showing the lab", self.stage.request(Method::PUT, "/v1/lab").json(lab))
         };
-        let lab = projector::body(title, page, part, &self.findings, self.lang);
+        let lab = projector::body(title, page, part, findings, self.lang);
         match put(&lab).await {
             Err(ShopError::Refused { status: 400, .. }) => put(&projector::for_older_shop(lab)).await,
             shown => shown,
@@ -191,6 +208,18 @@ impl Bench {
             self.shop.without_retries().reconnect(node).await?;
         }
         ready::wait(self.shop.base(), REST).await
+    }
+
+    /// Makes each round trip between the lock nodes longer, until [`Bench::end_delay`] or [`Bench::close`].
+    pub(crate) async fn delay_nodes(&self, by: Duration, owner: Option<&CutOwner>) -> anyhow::Result<()> {
+        self.has_delayed.store(true, Relaxed);
+        Ok(self.shop.delay_members(by, owner).await?)
+    }
+
+    pub(crate) async fn end_delay(&self) -> anyhow::Result<()> {
+        self.shop.without_retries().disarm(Shop::ROUND_TRIP).await?;
+        self.has_delayed.store(false, Relaxed);
+        Ok(())
     }
 
     /// Returns a word in the language of the lab.

@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::projector::Part;
 use crate::terminal::paragraph;
 use crate::{
-    LabArgs, RightGuess, StartShop, cluster, failover, isolation, keyboard, locks, money, options, paused,
+    LabArgs, RightGuess, StartShop, cluster, distance, failover, isolation, locks, money, options, paused,
     race, slow_work, words,
 };
 
@@ -58,15 +58,14 @@ pub(crate) async fn run(
             bench.pager.note(&format!("{}\n  {}", bench.say(words::WATCH_LOG), bench.link().await));
         }
         bench.show(&title, &page, Part::Question).await?;
-        let guess = if guess.is_none() && args.is_interactive() { ask(&page, lang).await } else { guess };
+        let guess = if guess.is_none() { ask(&bench, &page).await? } else { guess };
         bench.show(&title, &page, Part::Experiment { shows_log }).await?;
         let right = play(number, &bench, &page, args, &tasks).await?;
         bench.show(&title, &page, Part::Result(right)).await?;
-        let verdict = style(paragraph(&verdict(&page, guess, right, lang))).bold();
-        bench.pager.print(&verdict.to_string()).await?;
-        bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await?;
+        explain(&bench, &page, guess, right).await?;
         let effect = match (right, number) {
             (None, _) => Effect::NotSeen,
+            (_, 3) => distance::far_nodes(&bench).await?,
             (_, 4) => failover::redis_or_raft(&bench).await?,
             (_, 7) => slow_work::lock_saves_calls(&bench).await?,
             _ => Effect::Seen,
@@ -83,14 +82,36 @@ pub(crate) async fn run(
     effect.ok_or_else(|| anyhow!(Stopped(lang)))?
 }
 
+/// Prints a further question below the results so far, and asks for a guess.
+pub(crate) async fn ask_below(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
+    bench.pager.print_above(question(page).trim_end(), 2).await?;
+    if bench.pager.is_interactive {
+        bench.pager.note("");
+    }
+    ask(bench, page).await
+}
+
 /// Asks until the answer names a guess, or is empty.
-async fn ask(page: &Page, lang: Lang) -> Option<usize> {
+async fn ask(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
     loop {
-        let answer = keyboard::ask(&prompt(page, lang)).await.filter(|answer| !answer.is_empty())?;
-        if let Some(guess) = options::chosen(&answer, &page.guesses) {
-            return Some(guess);
+        let answer = bench.pager.ask(&prompt(page, bench.lang)).await?;
+        let guess = options::chosen(&answer, &page.guesses);
+        if guess.is_some() || answer.is_empty() {
+            return Ok(guess);
         }
     }
+}
+
+/// Prints the right answer and its explanation.
+pub(crate) async fn explain(
+    bench: &Bench,
+    page: &Page,
+    guess: Option<usize>,
+    right: RightGuess,
+) -> anyhow::Result<()> {
+    let verdict = style(paragraph(&verdict(page, guess, right, bench.lang))).bold();
+    bench.pager.print(&verdict.to_string()).await?;
+    bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await
 }
 
 /// Runs the experiment, and prints its result. Work that must clean up after Ctrl-C runs in `tasks`.

@@ -17,11 +17,12 @@
 //! | `stepper` | runs a purchase step by step |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks`, `isolation` | the labs |
-//! | `failover`, `slow_work`, `second_half` | the second experiments of labs 4 and 7, and how they are printed |
+//! | `distance`, `failover`, `slow_work`, `second_half` | the second experiments of labs 3, 4 and 7, and how they are printed |
 //! | `orders` | the race of lab 1 as a small model |
 
 mod bench;
 mod cluster;
+mod distance;
 mod failover;
 mod isolation;
 mod keyboard;

@@ -31,18 +31,14 @@ impl Page {
         let mut sections = sections.map(|section| section.split_once('\n').unwrap_or_default().1);
         let why = sections.nth(1).unwrap_or_default();
         let by_hand = sections.next().unwrap_or_default();
-        let question: Vec<_> = top.lines().filter_map(|line| line.strip_prefix('>')).collect();
         // Every second part is inside of a code block, and begins with the name of its language.
         let blocks = by_hand.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
         let sql = text.split("```").find_map(|block| block.strip_prefix("sql\n"));
         Self {
             sql: sql.unwrap_or_default(),
             title: top.lines().next().and_then(|line| line.split_once(". ")).unwrap_or_default().1,
-            question: one_line(&question.join(" ")),
-            guesses: top
-                .lines()
-                .filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1))
-                .collect(),
+            question: question_in(top),
+            guesses: guesses_in(top),
             why: one_line(why),
             commands: blocks
                 .map(|(_, code)| code)
@@ -51,6 +47,28 @@ impl Page {
                 .replace(SOURCE, &functions()),
         }
     }
+
+    /// Reads a second half that has its own question. It follows "By hand", and its first subsection is "Why".
+    pub(crate) fn second_half(number: usize, lang: Lang) -> Self {
+        let section = text_of(&file_of(number), lang).split("\n## ").nth(4).unwrap_or_default();
+        let mut parts = section.split("\n### ");
+        let top = parts.next().unwrap_or_default();
+        let why = parts.next().and_then(|part| part.split_once('\n')).unwrap_or_default().1;
+        Self {
+            question: question_in(top),
+            guesses: guesses_in(top),
+            why: one_line(why),
+            ..Self::read(number, lang)
+        }
+    }
+}
+
+fn question_in(text: &str) -> String {
+    one_line(&text.lines().filter_map(|line| line.strip_prefix('>')).collect::<Vec<_>>().join(" "))
+}
+
+fn guesses_in(text: &str) -> Vec<&str> {
+    text.lines().filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1)).collect()
 }
 
 /// Returns the worksheet for a reader outside of the repository's pages.

@@ -15,7 +15,7 @@ use crate::{LabArgs, keyboard};
 
 pub(crate) struct Pager {
     lang: Lang,
-    is_interactive: bool,
+    pub(crate) is_interactive: bool,
     is_in_workshop: bool,
     /// The rows that were printed since the learner last pressed Enter.
     unread: AtomicUsize,
@@ -70,6 +70,11 @@ impl Pager {
         self.pause(prompt).await
     }
 
+    /// Like [`Pager::pause`], but returns the learner's answer. It is empty if no person runs the lab.
+    pub(crate) async fn ask(&self, prompt: &str) -> anyhow::Result<String> {
+        self.read_line(&format!("{prompt}{}", if self.is_in_workshop { " >" } else { "" })).await
+    }
+
     /// In the workshop, waits until the learner has read what is on the screen.
     pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
         if self.is_in_workshop && self.unread.load(Relaxed) > 0 {
@@ -84,14 +89,19 @@ impl Pager {
     }
 
     async fn wait(&self, prompt: Word) -> anyhow::Result<()> {
-        if self.is_interactive {
-            let line = keyboard::ask(&self.prompt(prompt)).await;
-            if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
-                bail!(Stopped(self.lang));
-            }
-            self.unread.store(0, Relaxed);
+        self.read_line(&self.prompt(prompt)).await.map(drop)
+    }
+
+    async fn read_line(&self, prompt: &str) -> anyhow::Result<String> {
+        if !self.is_interactive {
+            return Ok(String::new());
         }
-        Ok(())
+        let line = keyboard::ask(prompt).await;
+        if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
+            bail!(Stopped(self.lang));
+        }
+        self.unread.store(0, Relaxed);
+        Ok(line.unwrap_or_default())
     }
 
     fn prompt(&self, prompt: Word) -> String {

@@ -1,5 +1,5 @@
-//! How labs 4 and 7 print their second experiment. It follows the answer to the lab's question, and ends with the advice
-//! on which protection to choose.
+//! How labs 3, 4 and 7 print their second experiment. It follows the answer to the lab's question. In labs 4
+//! and 7, it ends with the advice on which protection to choose.
 
 use console::style;
 use exercises::layout;

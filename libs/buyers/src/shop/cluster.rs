@@ -1,7 +1,9 @@
-//! Reads which member leads the lock cluster, and cuts a member off from the others.
+//! Reads which member leads the lock cluster, cuts a member off from the others, and delays their messages.
 //!
 //! A cut must not outlive the load test, even if that is killed. So it is made as the shop's page makes it: in the name of an
 //! open stream. The front door itself ends the cut 5 seconds after that stream has closed.
+
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -27,7 +29,7 @@ impl Cluster {
     }
 }
 
-/// An open stream of the front door. The cuts in its name last until it is dropped, and 5 seconds more.
+/// An open stream of the front door. The faults in its name last until it is dropped, and 5 seconds more.
 #[derive(Debug)]
 pub struct CutOwner {
     name: String,
@@ -35,6 +37,9 @@ pub struct CutOwner {
 }
 
 impl Shop {
+    /// The fault point of [`Shop::delay_members`]. [`Shop::disarm`] ends the delay.
+    pub const ROUND_TRIP: &'static str = "raft.round-trip";
+
     /// Waits for the front door's next look at the lock cluster, and returns it.
     pub(crate) async fn cluster(&self) -> Result<Cluster, ShopError> {
         #[derive(Deserialize)]
@@ -49,7 +54,7 @@ impl Shop {
         Ok(self.topology().await?["cluster"]["leader"].as_u64())
     }
 
-    /// Opens a stream for [`Shop::cut_off`].
+    /// Opens a stream for [`Shop::cut_off`] or [`Shop::delay_members`].
     pub async fn cut_owner(&self) -> Result<CutOwner, ShopError> {
         let name = uuid::Uuid::new_v4().simple().to_string();
         // A timeout of the request would also end the stream.
@@ -66,12 +71,21 @@ impl Shop {
 
     /// Makes all members drop their messages to and from this one. Without an owner, only [`Shop::reconnect`] ends the cut.
     pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
-        let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
-        self.arm(&format!("raft.peer/{member}{query}"), "error=503").await
+        self.arm_for(owner, &format!("raft.peer/{member}"), "error=503").await
+    }
+
+    /// Makes each round trip between the members longer by this time, in whole milliseconds.
+    pub async fn delay_members(&self, by: Duration, owner: Option<&CutOwner>) -> Result<(), ShopError> {
+        self.arm_for(owner, Self::ROUND_TRIP, &format!("delay={}ms", by.as_millis())).await
     }
 
     /// Ends the cut of a member.
     pub async fn reconnect(&self, member: u64) -> Result<(), ShopError> {
         self.disarm(&format!("raft.peer/{member}")).await
+    }
+
+    async fn arm_for(&self, owner: Option<&CutOwner>, point: &str, effect: &str) -> Result<(), ShopError> {
+        let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
+        self.arm(&format!("{point}{query}"), effect).await
     }
 }

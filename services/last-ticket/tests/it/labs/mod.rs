@@ -1,6 +1,7 @@
 //! The labs of the workshop, as a learner runs them: each must show its effect.
 
 mod by_hand;
+mod distance;
 mod failover;
 mod isolation;
 mod learner;
@@ -67,12 +68,17 @@ fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Runs a lab against a shop that waits between the read and the write of the stock, so that the race does not depend on the
+/// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on the
 /// machine. Only lab 1 is tested without that help.
-async fn shows_its_race(args: &'static [&'static str]) -> String {
+async fn shop_with_a_race() -> (AllInOne, String) {
     let (shop, url) = guarded_shop().await;
     let rule = shop.door.request(Method::PUT, "/v1/faults/inventory.critical-section");
     send(rule.bearer_auth(TOKENS[0].1).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
+    (shop, url)
+}
+
+async fn shows_its_race(args: &'static [&'static str]) -> String {
+    let (shop, url) = shop_with_a_race().await;
     let said = tokio::task::spawn_blocking(move || shows_its_effect(&[args, &["--target", &url]].concat()));
     let said = said.await.unwrap();
     shop.stop().await;
@@ -105,12 +111,6 @@ fn lab_1_sells_seats_twice_without_a_lock() {
 async fn lab_2_needs_more_than_a_mutex_with_two_instances() {
     let said = shows_its_race(&["2", "--lang", "es", "--guess", "c"]).await;
     assert!(said.contains("No acertaste. La respuesta correcta es la B: 10 con una, más de 10 con dos."));
-}
-
-#[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lab_3_sells_every_seat_once_with_a_shared_lock() {
-    assert!(shows_its_race(&["3"]).await.contains(": 10 seats, and "));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

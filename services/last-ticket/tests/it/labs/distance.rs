@@ -1,0 +1,55 @@
+//! Lab 3, whose second half delays the messages between the members of the lock cluster.
+
+use reqwest::Method;
+use testkit::{Program, eventually};
+
+use super::learner::SOON;
+use super::{TOKENS, command, shop_with_a_race};
+use crate::support::AllInOne;
+use crate::support::door::send;
+
+async fn is_delayed(shop: &AllInOne) -> bool {
+    let faults = shop.door.get("/v1/faults").await.body;
+    let mut points = faults["points"].as_array().unwrap().iter();
+    points.find(|point| point["point"] == "raft.round-trip").unwrap()["armed"] != 0
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
+    let (shop, url) = shop_with_a_race().await;
+    let mut lab = tokio::process::Command::from(command(&["3", "--no-pause", "--target", &url]));
+    // Only the first half needs help with its race.
+    let end_help = async {
+        eventually(SOON, "the delay", async || is_delayed(&shop).await.then_some(())).await;
+        let rule = shop.door.request(Method::DELETE, "/v1/faults/inventory.critical-section");
+        send(rule.bearer_auth(TOKENS[0].1)).await.is(204);
+    };
+    let run = tokio::join!(lab.kill_on_drop(true).output(), end_help).0.unwrap();
+    let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains(": 10 seats, and "), "{run:?}");
+
+    // A busy machine can hide the effect, but it cannot make a purchase faster than its round trips.
+    let has_answer = said.contains("The right answer is C: about 240 ms");
+    assert_eq!(run.status.code(), Some(i32::from(!has_answer)), "{run:?}");
+    for (row, least_ms) in [("one region, 30 ms ", 90.0), ("two continents, 80 ms ", 240.0)] {
+        let mut cells = said.split_once(row).expect(&said).1.split(' ');
+        let time: f64 = cells.next().unwrap().parse().expect(&said);
+        let ms = if cells.next() == Some("s") { time * 1000.0 } else { time };
+        assert!(ms >= least_ms, "{said}");
+    }
+    assert!(!is_delayed(&shop).await);
+    shop.stop().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ctrl_c_ends_the_delay_in_the_target() {
+    let (shop, url) = shop_with_a_race().await;
+    let mut lab = Program::spawn("lab", command(&["3", "--no-pause", "--target", &url]).into()).unwrap();
+    eventually(SOON, "the delay", async || is_delayed(&shop).await.then_some(())).await;
+    assert_eq!(lab.interrupt(SOON).await.code(), Some(3));
+    // A request that sets the delay may have been on its way.
+    eventually(SOON, "the end of the delay", async || (!is_delayed(&shop).await).then_some(())).await;
+    shop.stop().await;
+}
