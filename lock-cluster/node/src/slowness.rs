@@ -72,7 +72,7 @@ impl DiskWatch {
     }
 
     /// Returns for how long the oldest write in progress has waited.
-    pub(crate) fn waiting(&self) -> Option<Duration> {
+    fn waiting(&self) -> Option<Duration> {
         self.writes().begun.front().map(Instant::elapsed)
     }
 

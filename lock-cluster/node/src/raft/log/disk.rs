@@ -3,7 +3,7 @@
 //! Its settings, and why:
 //!
 //! * `flush_batch_wait` is zero. The default waits a millisecond for more entries before each fsync, and the batcher has
-//!   waited already.
+//!   waited already. Flushes still share an fsync if the disk is busy (`group_flush.rs`).
 //! * The files (4 MiB) and the cache are small. The crate removes purged entries by whole files, and keeps the entries of the
 //!   open file in memory: with the default of 1 GiB, that much memory would hold purged entries.
 //! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
@@ -19,7 +19,7 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::IntoRawFd as _;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lock_api::frame::decode;
@@ -30,6 +30,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::device::{DeviceState, Flushed, LogDevice};
+use super::group_flush::GroupFlush;
 use crate::faults::NodeFaults;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 use crate::slowness::DiskWatch;
@@ -43,15 +44,29 @@ const ENTRY_BYTES_MAX: u32 = 4 << 20;
 
 /// A log in a directory.
 pub struct DiskLog {
-    log: RaftLog<DiskTypes>,
-    faults: NodeFaults,
+    flushes: GroupFlush,
+    log: Arc<Mutex<RaftLog<DiskTypes>>>,
     pub(crate) watch: DiskWatch,
 }
 
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
-        Ok(Self { log: open(dir)?, faults, watch: DiskWatch::default() })
+        let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
+        let shared = log.clone();
+        let flushes = GroupFlush::start(Arc::new(move |done| {
+            let on_flush = OnFlush { done, delay: faults.append_delay() };
+            let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            // After an error, `done` is dropped. That fails its flushes, which stops the node.
+            if let Err(error) = log.flush(true, Some(on_flush)) {
+                tracing::error!(%error, "the log cannot be written");
+            }
+        }))?;
+        Ok(Self { flushes, log, watch: DiskWatch::default() })
+    }
+
+    fn log(&self) -> MutexGuard<'_, RaftLog<DiskTypes>> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -84,7 +99,8 @@ fn as_text(dir: &Path) -> io::Result<String> {
 
 impl LogDevice for DiskLog {
     fn state(&self) -> DeviceState {
-        let state = self.log.log_state();
+        let log = self.log();
+        let state = log.log_state();
         DeviceState {
             vote: state.vote().map(|vote| vote.0),
             last: state.last().map(|at| at.0),
@@ -96,7 +112,7 @@ impl LogDevice for DiskLog {
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
-        for record in self.log.read(range.start, range.end) {
+        for record in self.log().read(range.start, range.end) {
             let (Record(log_id), Record(payload)) = record?;
             bytes += content_bytes(&payload);
             if bytes > bytes_max && !entries.is_empty() {
@@ -108,40 +124,44 @@ impl LogDevice for DiskLog {
     }
 
     fn save_vote(&mut self, vote: Vote) -> io::Result<()> {
-        self.log.save_vote(Record(vote)).map(drop)
+        self.log().save_vote(Record(vote)).map(drop)
     }
 
     fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()> {
         let records = entries.into_iter().map(|entry| (Record(entry.log_id), Record(entry.payload)));
-        self.log.append(records).map(drop)
+        self.log().append(records).map(drop)
     }
 
     fn truncate(&mut self, index: u64) -> io::Result<()> {
         // Without this check, the crate would report the entry before `index` as missing.
-        if self.log.log_state().last().is_none_or(|last| last.0.index < index) {
+        if self.log().log_state().last().is_none_or(|last| last.0.index < index) {
             return Ok(());
         }
-        self.log.truncate(index).map(drop)
+        self.log().truncate(index).map(drop)
     }
 
     fn purge(&mut self, upto: Position) -> io::Result<()> {
-        self.log.purge(Record(upto)).map(drop)
+        self.log().purge(Record(upto)).map(drop)
     }
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
         // Not flushed: the next append does that. If it is lost, a restarted node learns it from the leader. A flush of its
         // own would double the number of fsyncs.
-        self.log.commit(Record(committed)).map(drop)
+        self.log().commit(Record(committed)).map(drop)
     }
 
     fn syncs(&self) -> u64 {
-        self.log.stat().flush_metrics.sync_batch_count
+        self.log().stat().flush_metrics.sync_batch_count
     }
 
     fn flush(&mut self, done: Flushed) -> io::Result<()> {
-        self.watch.begin_write();
-        self.log
-            .flush(true, Some(OnFlush { done, watch: self.watch.clone(), delay: self.faults.append_delay() }))
+        let watch = self.watch.clone();
+        watch.begin_write();
+        self.flushes.flush(Box::new(move |result| {
+            watch.end_write();
+            done(result);
+        }));
+        Ok(())
     }
 }
 
@@ -168,17 +188,15 @@ impl Types for DiskTypes {
 /// Called on the writer thread after the fsync.
 pub(super) struct OnFlush {
     done: Flushed,
-    watch: DiskWatch,
-    /// The fault point `raft.append`. Flushes that wait together share the delay, as they share an fsync.
+    /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk does.
     delay: Option<Duration>,
 }
 
 impl Callback for OnFlush {
     fn send(self, result: io::Result<()>) {
         if let Some(delay) = self.delay {
-            std::thread::sleep(delay.saturating_sub(self.watch.waiting().unwrap_or_default()));
+            std::thread::sleep(delay);
         }
-        self.watch.end_write();
         (self.done)(result);
     }
 }

@@ -11,6 +11,7 @@ mod damage;
 pub mod device;
 pub mod disk;
 pub(crate) mod format_2;
+mod group_flush;
 #[cfg(test)]
 mod suite;
 
