@@ -128,7 +128,7 @@ pub struct ClusterStatus {
     pub snapshot_index: Option<u64>,
     /// All members, in the order of their ids.
     pub members: Vec<MemberStatus>,
-    /// Whether a change of members is in progress. It needs a majority of the old and of the new voters.
+    /// Whether a change of members is in progress. It needs a majority of the new voters, and may need one of the old.
     pub changing_members: bool,
     /// The progress of the other members; empty unless this node leads.
     pub replication: Vec<Replication>,

@@ -14,7 +14,9 @@ use crate::error::LockError;
 use crate::rules::NodeUrl;
 use crate::transport::{Reply, Transport, read_problem, root_cause};
 
-/// How long one node may take, and how long nodes are asked altogether.
+/// How long a node may take for its status: a new connection and a request on the slowest network.
+const STATUS_MAX: Duration = Duration::from_secs(5);
+/// When the next node is asked, too, and how long nodes are asked altogether.
 const ASK: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
 /// The same for a change of members: a new voter has to receive the log first.
 const CHANGE_MEMBERS: [Duration; 2] = [Duration::from_secs(50), Duration::from_secs(60)];
@@ -54,7 +56,7 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if it does not answer.
     pub async fn node_status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
-        let request = self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(ASK[0]);
+        let request = self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_MAX);
         let failed = |error| LockError::unavailable(format!("{url}: {error}"));
         Ok(exchange(request).await.map_err(failed)??)
     }

@@ -56,9 +56,7 @@ async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
     }
     say(table)?;
     if status.changing_members {
-        say_line(
-            "\na change of members is in progress; it needs a majority of the voters before and after it",
-        )?;
+        say_line("\na change of members is in progress; it needs a majority of the voters")?;
     }
     Ok(ExitCode::SUCCESS)
 }

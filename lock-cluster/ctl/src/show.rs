@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use futures::future::join_all;
 use kit_output::errln;
 use kit_text::input::without_password;
 use lock_api::{ClusterStatus, Lock, NodeStatus, Role, RoundTrip};
@@ -176,11 +177,7 @@ fn cluster(status: &ClusterStatus) -> String {
 
 /// The view of each node, in the order of the URLs.
 async fn ask_all(cluster: &ClusterClient) -> Vec<(String, Result<NodeStatus, LockError>)> {
-    let mut answers = Vec::new();
-    for url in cluster.urls() {
-        answers.push((without_password(url), cluster.node_status_of(url).await));
-    }
-    answers
+    join_all(cluster.urls().map(async |url| (without_password(url), cluster.node_status_of(url).await))).await
 }
 
 /// The leader's view if it answers, because it knows the progress of the others; or another node's.

@@ -46,10 +46,7 @@ pub struct Report {
 pub fn run(plan: &Plan) -> Report {
     take_panics();
     let trace = Trace::new(plan.readable);
-    let mut runtime = SimRt::with_seed(plan.seed);
-    let (mut violations, counts) = runtime.block_on(simulate(plan, trace.clone()));
-    // Drops all tasks that still run.
-    drop(runtime);
+    let (mut violations, counts) = SimRt::with_seed(plan.seed).block_on(simulate(plan, trace.clone()));
     violations.extend(take_panics().into_iter().map(|panic| format!("panic: {panic}")));
     let (hash, events) = trace.hash();
     Report { seed: plan.seed, hash, events, violations, counts, lines: trace.take_lines() }

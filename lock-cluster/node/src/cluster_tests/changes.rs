@@ -7,10 +7,10 @@ async fn a_change_whose_leader_died_half_way_is_finished_by_the_next_one() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     cluster.in_step().await;
-    // The new voters have no majority while one of them is stopped, so the change cannot get beyond its first entry.
+    // Removing two voters takes two entries. The voter that stays is stopped, so the change cannot get beyond the first.
     let (next, stopped) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(stopped).await;
-    let stays = BTreeSet::from([next as u64 + 1, stopped as u64 + 1]);
+    let stays = BTreeSet::from([stopped as u64 + 1]);
     let (asked, voters) = (cluster.service(leader).clone(), stays.clone());
     let changing = tokio::spawn(async move { asked.change_members(voters).await });
     eventually(SOON, "the next leader to have the first entry", async || {

@@ -29,8 +29,7 @@ impl<R: ServiceRt> Consensus<R> {
     /// Waits until another member leads, if this one does. The node must stop afterwards.
     #[doc(hidden)] // Public only for the simulation.
     pub async fn hand_over(&self, status: &ClusterStatus) {
-        let farthest = self.round_trips().into_values().max().unwrap_or_default();
-        let round_trip = farthest.min(self.timing.max_round_trip());
+        let round_trip = self.farthest().unwrap_or_default();
         // The request, the election and the successor's first message.
         let on_the_way = 2 * round_trip;
         let successors = successors(status, round_trip);

@@ -1,7 +1,8 @@
 //! Changes the members of a cluster while it works.
 //!
-//! A change of voters takes two log entries (Raft's joint consensus): after the first, the old and the new majority both
-//! have to agree; the second leaves only the new one. The library does that. This module adds:
+//! Adding or removing one voter takes one log entry. A larger change takes two (Raft's joint consensus): after the first,
+//! the old and the new majority both have to agree; the second leaves only the new one. The library does that. This
+//! module adds:
 //!
 //! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a difference. So
 //!   two administrators who each add a member do not undo each other's work.
@@ -20,7 +21,6 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics};
 
 use super::consensus::Consensus;
-use super::settings::REQUEST_ENTRIES_MAX;
 use super::types::{Cfg, PeerNode, Position};
 use crate::config::Member;
 use crate::runtime::ServiceRt;
@@ -30,8 +30,8 @@ const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 /// How long a new voter may take to receive the log.
 const CATCH_UP_DEADLINE: Duration = Duration::from_secs(15);
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How many entries a new voter may lack: as many as fit into one request.
-const ENTRIES_BEHIND_MAX: u64 = REQUEST_ENTRIES_MAX;
+/// How many entries a new voter may lack: a busy leader has hundreds on their way to a distant member.
+const ENTRIES_BEHIND_MAX: u64 = 1_000;
 /// How long the library may take to report a change that it has made.
 const REPORT_DEADLINE: Duration = Duration::from_secs(1);
 /// A member that has not answered the leader for so long does not count.
@@ -279,7 +279,7 @@ impl<R: ServiceRt> View<R> {
 
     /// The problem with a change that is in progress.
     fn pending(&self) -> Problem {
-        let needs = "the change of members needs a majority of the voters before and after it";
+        let needs = "the change of members needs a majority of the voters";
         let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
         let silent: Vec<u64> =
             voters.into_iter().filter(|id| !self.answers(*id, self.answers_within)).collect();

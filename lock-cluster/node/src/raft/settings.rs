@@ -4,9 +4,6 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::timing::Timing;
 
-/// The most entries in one request. A new leader searches for the end of each follower's log with
-/// such requests, and each of them costs a round trip.
-pub(super) const REQUEST_ENTRIES_MAX: u64 = 1_000;
 /// After so many entries, the next snapshot is taken.
 pub(crate) const SNAPSHOT_EVERY: u64 = 5_000;
 /// Entries that are kept after a snapshot, so that a follower that was away briefly gets them from the log.
@@ -20,6 +17,7 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         // `timers.rs` begins heartbeats and elections. So the next three values are only deadlines,
         // and differ only because the library demands it.
         enable_tick: false,
+        enable_elect: false,
         // How long the answer to a heartbeat counts.
         heartbeat_interval: timeout_ms - 2,
         // How long the answer to a request for a vote counts.
@@ -31,9 +29,9 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         max_in_snapshot_log_to_keep: LOG_KEPT.min(snapshot_every),
-        max_payload_entries: REQUEST_ENTRIES_MAX,
+        max_payload_entries: 300,
         // The batcher has waited already.
-        api_batch_linger_ms: 0,
+        api_batch_linger_ms: Some(0),
         ..Config::default()
     };
     config.validate().expect("the settings above satisfy the library's rules")

@@ -35,7 +35,7 @@ impl<R: ServiceRt> Consensus<R> {
             applied_index: metrics.last_applied.map(|position| position.index),
             snapshot_index: metrics.snapshot.map(|position| position.index),
             members: self.members(&metrics),
-            changing_members: metrics.membership_config.membership().get_joint_config().len() > 1,
+            changing_members: is_changing_voters(&metrics),
             replication: self.replication(&metrics),
             sessions: counts.sessions,
             locks: counts.locks,
@@ -50,6 +50,11 @@ impl<R: ServiceRt> Consensus<R> {
     /// The last round trip to each member that answers.
     pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
         self.round_trips.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The round trip to the farthest member that answers, but no more than the setting allows.
+    pub(super) fn farthest(&self) -> Option<Duration> {
+        Some(self.round_trips().into_values().max()?.min(self.timing.max_round_trip()))
     }
 
     /// Notes the round trip to a member; `None` if it has not answered.
@@ -108,4 +113,11 @@ impl<R: ServiceRt> Consensus<R> {
             })
             .collect()
     }
+}
+
+/// Whether a change of voters is not committed yet, or lacks its second entry.
+fn is_changing_voters<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> bool {
+    let newest = metrics.membership_config.membership().get_joint_config();
+    let committed = &metrics.committed_membership_config;
+    newest.len() > 1 || (committed.log_id().is_some() && newest != committed.membership().get_joint_config())
 }

@@ -19,9 +19,9 @@ use crate::runtime::ServiceRt;
 
 /// Between two heartbeats. A distant follower gets the next one when it has answered the last.
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Between the turns of two followers to ask for votes. In this time the request of the first
-/// reaches the second, so they do not split the votes.
-const TURN: Duration = Duration::from_millis(450);
+/// Followers take turns to ask for votes. A turn lasts this time and one round trip, so the request
+/// of the first reaches the second before that one begins, and they do not split the votes.
+const TURN: Duration = Duration::from_millis(150);
 /// For how many election timeouts a leader without answers sends heartbeats, and then sends none.
 const SENDING_TIMEOUTS: u32 = 2;
 const SILENT_TIMEOUTS: u32 = 4;
@@ -85,7 +85,7 @@ impl<R: ServiceRt> Timers<R> {
             if self.consensus.may_campaign() {
                 raft.trigger().elect(true).await?;
             }
-            self.election_at = R::now() + random::<R>(timing.max_round_trip()..timing.scale(TURN));
+            self.election_at = R::now() + timing.max_round_trip() + random::<R>(TURN);
         }
         Ok(self.election_at.saturating_duration_since(R::now()).min(HEARTBEAT))
     }
@@ -94,20 +94,21 @@ impl<R: ServiceRt> Timers<R> {
     fn next_election(&self, (vote, renewed): (Vote, Option<R::Instant>)) -> R::Instant {
         let Consensus { id, raft, timing, .. } = &self.consensus;
         let voters = raft.metrics().borrow_watched().membership_config.voter_ids().collect::<Vec<_>>();
-        let turn = match vote.committed {
-            true => timing.scale(TURN) * place(*id, vote.leader_id.voted_for, &voters),
+        let turn = TURN + self.consensus.farthest().unwrap_or(timing.max_round_trip());
+        let until_own_turn = match vote.committed {
+            true => turn * place(*id, vote.leader_id.voted_for, &voters),
             // After an election without a winner, the members do not agree on an order.
-            false => random::<R>(Duration::ZERO..timing.scale(2 * TURN)),
+            false => random::<R>(2 * turn),
         };
         // The others refuse until their own timeout is over, and may have got one heartbeat more.
         let timeout = timing.election_timeout() + HEARTBEAT;
         match (self.seen, renewed) {
             // This member has just started. If there is a leader, the others refuse its pre-vote.
             (None, _) if voters == [*id] => R::now(),
-            (None, _) => R::now() + timing.max_round_trip() + turn,
-            (Some((before, _)), Some(renewed)) if before == vote => renewed + timeout + turn,
+            (None, _) => R::now() + timing.max_round_trip() + until_own_turn,
+            (Some((before, _)), Some(renewed)) if before == vote => renewed + timeout + until_own_turn,
             // A new vote was written to the disk, and that time does not count.
-            (Some(_), _) => R::now() + timeout + turn,
+            (Some(_), _) => R::now() + timeout + until_own_turn,
         }
     }
 }
@@ -135,8 +136,8 @@ fn place(me: u64, leader: u64, voters: &[u64]) -> u32 {
     voters.iter().map(|id| u32::from(order(*id) < order(me))).sum()
 }
 
-fn random<R: ServiceRt>(range: std::ops::Range<Duration>) -> Duration {
-    R::thread_rng().random_range(range)
+fn random<R: ServiceRt>(most: Duration) -> Duration {
+    R::thread_rng().random_range(Duration::ZERO..most)
 }
 
 #[cfg(test)]

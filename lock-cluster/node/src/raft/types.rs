@@ -15,7 +15,7 @@ use lock_core::Reply;
 use openraft::impls::{Entry, EntryPayload, InlineBatch, LogId, OneshotResponder, leader_id_std};
 use openraft::storage::SnapshotMeta;
 use openraft::vote::RaftLeaderId;
-use openraft::{OptionalSend, RaftTypeConfig, StoredMembership};
+use openraft::{ChangeMembers, OptionalSend, RaftTypeConfig, StoredMembership};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::ids::{ClusterId, DiskId};
@@ -33,16 +33,18 @@ pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 pub type Position = LogId<CommittedLeaderId>;
 /// A vote; when it is committed, its candidate leads.
 pub type Vote = openraft::Vote<LeaderId>;
+/// The voters and the learners.
+pub type Members = openraft::Membership<NodeId, PeerNode>;
 /// The content of a log entry.
-pub type Payload = EntryPayload<Batch, NodeId, PeerNode>;
+pub type Payload = EntryPayload<Batch, Members>;
 /// An entry of the log.
 pub type LogEntry = Entry<CommittedLeaderId, Payload>;
 /// The members, and the log id of the entry that has made them so.
-pub type Membership = StoredMembership<CommittedLeaderId, NodeId, PeerNode>;
+pub type Membership = StoredMembership<CommittedLeaderId, Members>;
 /// The last entry and the members in a snapshot.
-pub type Meta = SnapshotMeta<CommittedLeaderId, NodeId, PeerNode>;
+pub type Meta = SnapshotMeta<CommittedLeaderId, Members>;
 /// A snapshot with the encoded state.
-pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, NodeId, PeerNode, Bytes>;
+pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Members, Bytes>;
 
 /// The size of a log entry. Only its commands can be large.
 pub fn content_bytes(payload: &Payload) -> usize {
@@ -63,6 +65,8 @@ impl<R: ServiceRt> RaftTypeConfig for Cfg<R> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Members;
+    type MembershipEdit = ChangeMembers<NodeId, PeerNode>;
     type Payload = Payload;
     type Entry = LogEntry;
     type AsyncRuntime = R;

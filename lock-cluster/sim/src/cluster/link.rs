@@ -14,15 +14,15 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, AsyncRuntime, OptionalSend};
 use openraft_rt::Select2;
 
 use super::Member;
 use super::spares::{Connection, Purpose, Spares};
-use super::stream::{AppendResult, AppendStream, unreachable};
+use super::stream::{AppendStream, Reply, unreachable};
 use crate::network::{Endpoint, Kind};
 use crate::plan::Plant;
 use crate::runtime::SimRt;
@@ -107,7 +107,7 @@ impl RaftNetworkV2<C> for Link {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<C>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Reply>, RPCError<C>>>
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
@@ -141,7 +141,7 @@ impl RaftNetworkV2<C> for Link {
         &mut self,
         rpc: AppendEntriesRequest<C>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.append_entries(rpc).await })

@@ -8,6 +8,8 @@ use lock_node::ServiceRt as _;
 use lock_node::raft::Consensus;
 use lock_node::raft::pace::{CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
 use openraft::AsyncRuntime;
+use openraft_rt::Select2;
+use tokio::sync::Notify;
 
 use super::Member;
 use crate::network::{Endpoint, Kind, Network};
@@ -39,26 +41,33 @@ pub(super) struct Spares {
     pub(super) network: Network,
     pub(super) way: (Endpoint, Endpoint),
     open: Arc<Mutex<Vec<(Purpose, Connection)>>>,
+    added: Arc<Notify>,
 }
 
 impl Spares {
     pub(super) fn new(network: Network, way: (Endpoint, Endpoint)) -> Self {
-        Self { network, way, open: Arc::default() }
+        Self { network, way, open: Arc::default(), added: Arc::default() }
     }
 
     /// Returns a spare, or opens one. That continues if the caller stops waiting.
     pub(super) async fn take(&self, purpose: Purpose) -> Option<Connection> {
+        let mut opening = None;
         loop {
             let at = self.alive().iter().position(|(its, _)| *its == purpose);
             if let Some(at) = at {
                 return Some(self.alive().remove(at).1);
             }
-            SimRt::spawn(self.clone().add(purpose)).await.ok()??;
+            let task = opening.get_or_insert_with(|| Box::pin(SimRt::spawn(self.clone().add(purpose))));
+            if let Select2::First(added) = SimRt::select2(task, self.added.notified()).await {
+                added.ok()??;
+                opening = None;
+            }
         }
     }
 
     pub(super) fn keep(&self, purpose: Purpose, connection: Connection) {
         self.alive().push((purpose, connection));
+        self.added.notify_waiters();
     }
 
     /// Opens a new connection.

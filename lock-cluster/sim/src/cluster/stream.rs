@@ -10,7 +10,7 @@ use lock_node::ServiceRt as _;
 use lock_node::raft::pace::{STALL_DEADLINE, WINDOW};
 use lock_node::raft::{Cfg, CommitHold};
 use openraft::errors::{RPCError, Unreachable};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AnyError, AsyncRuntime};
 use openraft_rt::Select4;
 use tokio::sync::mpsc;
@@ -20,7 +20,7 @@ use crate::network::{Endpoint, Network, Step};
 use crate::runtime::{Scope, SimRt, true_ns};
 
 type C = Cfg<SimRt>;
-pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
+pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;
 
 /// The arrival time of a message, and the message.
 type Due<T> = (u64, T);
@@ -37,9 +37,9 @@ pub(super) struct AppendStream<'s, S> {
     way: (Endpoint, Endpoint),
     /// `None` when a request was lost.
     up: Option<OrderedSender<AppendEntriesRequest<C>>>,
-    down: mpsc::UnboundedReceiver<Due<StreamAppendResult<C>>>,
+    down: mpsc::UnboundedReceiver<Due<AppendResult<C>>>,
     /// The next answer, until it arrives.
-    arriving: Option<Due<StreamAppendResult<C>>>,
+    arriving: Option<Due<AppendResult<C>>>,
     outstanding: usize,
     /// Requests from `input` that may become unnecessary.
     held: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
@@ -48,7 +48,7 @@ pub(super) struct AppendStream<'s, S> {
 }
 
 enum Progress {
-    Answer(StreamAppendResult<C>),
+    Answer(AppendResult<C>),
     Request(Option<Box<AppendEntriesRequest<C>>>),
     HeldLong,
     Broken,
@@ -87,7 +87,7 @@ where
     }
 
     /// Returns the next answer; `None` after the last one or an error.
-    pub(super) async fn next(&mut self) -> Option<AppendResult> {
+    pub(super) async fn next(&mut self) -> Option<Reply> {
         let connection = self.connection.take()?;
         loop {
             if self.input.is_none() && self.outstanding == 0 {
@@ -183,7 +183,7 @@ where
 async fn serve(
     raft: openraft::Raft<C, lock_node::raft::StateMachine<SimRt>>,
     uplink: mpsc::UnboundedReceiver<Due<AppendEntriesRequest<C>>>,
-    mut answers: OrderedSender<StreamAppendResult<C>>,
+    mut answers: OrderedSender<AppendResult<C>>,
 ) {
     let requests = futures::stream::unfold((uplink, None), |(mut uplink, mut arriving)| async move {
         let request = arrival(&mut uplink, &mut arriving).await?;

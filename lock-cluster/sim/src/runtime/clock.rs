@@ -6,8 +6,7 @@
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
-use openraft_rt_sim::SimInstant;
-
+use super::executor;
 use super::scope::Scope;
 
 /// Clocks start at one day, so that code can subtract from them.
@@ -16,7 +15,7 @@ const MILLION: u128 = 1_000_000;
 
 /// True time since the simulation began, in nanoseconds.
 pub(crate) fn true_ns() -> u64 {
-    SimInstant::try_now().map_or(0, |now| nanos(now.elapsed_since_start()))
+    nanos(executor::now())
 }
 
 /// A time on the clock of one machine.
@@ -63,6 +62,14 @@ fn nanos(span: Duration) -> u64 {
 impl openraft_rt::Instant for LocalInstant {
     fn now() -> Self {
         Self::read()
+    }
+
+    fn checked_add(&self, span: Duration) -> Option<Self> {
+        self.0.checked_add(span.as_nanos().try_into().ok()?).map(Self)
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<Self> {
+        self.0.checked_sub(span.as_nanos().try_into().ok()?).map(Self)
     }
 }
 

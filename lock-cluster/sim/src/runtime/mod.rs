@@ -1,46 +1,55 @@
 //! The runtime of the simulation: one thread, virtual time, and machines that can fail.
 //!
-//! [`SimRt`] adds two things to `openraft-rt-sim`: a [`Scope`] for each task, which is the machine that it belongs to, and a
+//! [`SimRt`] adds two things to the `executor`: a [`Scope`] for each task, which is the machine that it belongs to, and a
 //! clock for each machine. The lock service is generic over its runtime, so the same code runs here and on real machines.
 
 mod clock;
+mod executor;
 mod scope;
+mod watch;
 
 use std::io;
 use std::time::Duration;
 
 use lock_node::ServiceRt;
 use openraft_rt::{AsyncRuntime, OptionalSend};
-use openraft_rt_sim::{SimJoinError, SimRuntime};
+use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
+use rand::rngs::SmallRng;
+use tokio::sync::oneshot::error::RecvError;
+
+use self::executor::{Sleep, Timeout};
+use self::watch::OrderedWatch;
 
 pub(crate) use clock::{LocalInstant, local_time, true_moment, true_ns};
 pub(crate) use scope::{Joined, Scope, take_panics};
 
 /// The simulated runtime.
 #[derive(Debug)]
-pub(crate) struct SimRt(SimRuntime);
+pub(crate) struct SimRt {
+    seed: u64,
+}
 
 impl SimRt {
     /// Creates a runtime whose random numbers all depend on `seed`.
     pub(crate) fn with_seed(seed: u64) -> Self {
-        Self(SimRuntime::with_seed(seed))
+        Self { seed }
     }
 }
 
 impl ServiceRt for SimRt {}
 
 impl AsyncRuntime for SimRt {
-    type JoinError = SimJoinError;
+    type JoinError = RecvError;
     type JoinHandle<T: OptionalSend + 'static> = Joined<T>;
-    type Sleep = <SimRuntime as AsyncRuntime>::Sleep;
+    type Sleep = Sleep;
     type Instant = LocalInstant;
-    type TimeoutError = <SimRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <SimRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <SimRuntime as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = <SimRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <SimRuntime as AsyncRuntime>::Watch;
-    type Oneshot = <SimRuntime as AsyncRuntime>::Oneshot;
-    type Mutex<T: OptionalSend + 'static> = <SimRuntime as AsyncRuntime>::Mutex<T>;
+    type TimeoutError = &'static str;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
+    type ThreadLocalRng = SmallRng;
+    type Mpsc = TokioMpsc;
+    type Watch = OrderedWatch;
+    type Oneshot = TokioOneshot;
+    type Mutex<T: OptionalSend + 'static> = TokioMutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -51,7 +60,7 @@ impl AsyncRuntime for SimRt {
     }
 
     fn sleep(span: Duration) -> Self::Sleep {
-        SimRuntime::sleep(clock::true_span(span))
+        Sleep::new(clock::true_span(span))
     }
 
     fn sleep_until(deadline: LocalInstant) -> Self::Sleep {
@@ -59,7 +68,7 @@ impl AsyncRuntime for SimRt {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(span: Duration, future: F) -> Self::Timeout<R, F> {
-        SimRuntime::timeout(clock::true_span(span), future)
+        Timeout(Box::pin(future), Self::sleep(span))
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
@@ -69,23 +78,24 @@ impl AsyncRuntime for SimRt {
         Self::timeout(deadline - LocalInstant::read(), future)
     }
 
-    fn is_panic(error: &SimJoinError) -> bool {
-        SimRuntime::is_panic(error)
+    /// A panic fails the whole run ([`take_panics`]), so no caller needs to know of it.
+    fn is_panic(_: &RecvError) -> bool {
+        false
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        SimRuntime::thread_rng()
+        executor::rng()
     }
 
-    fn new(threads: usize) -> Self {
-        Self(SimRuntime::new(threads))
+    fn new(_threads: usize) -> Self {
+        Self::with_seed(0)
     }
 
     fn block_on<F, T>(&mut self, future: F) -> T
     where
         F: Future<Output = T>,
     {
-        self.0.block_on(future)
+        executor::run(self.seed, future)
     }
 
     fn spawn_blocking<F, T>(work: F) -> impl Future<Output = Result<T, io::Error>> + Send
@@ -93,6 +103,6 @@ impl AsyncRuntime for SimRt {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        SimRuntime::spawn_blocking(work)
+        std::future::ready(Ok(work()))
     }
 }

@@ -7,13 +7,14 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use openraft_rt::AsyncRuntime;
-use openraft_rt_sim::{SimJoinError, SimJoinHandle, SimRuntime};
+use tokio::sync::oneshot;
+
+use super::executor;
 
 /// A running machine or process. After a restart it has a new scope.
 #[derive(Debug)]
@@ -87,7 +88,10 @@ impl Scope {
             inner.tasks_begun += 1;
             inner.tasks_begun
         });
-        Joined(SimRuntime::spawn(Scoped { scope, task, future: Some(Box::pin(future)) }))
+        let scoped = Scoped { scope, task, future: Some(Box::pin(future)) };
+        let (result, joined) = oneshot::channel();
+        executor::spawn(async move { drop(scoped.await.map(|output| result.send(output))) });
+        joined
     }
 
     fn wake_all(&self) {
@@ -131,7 +135,7 @@ impl Drop for Entered {
     }
 }
 
-/// A task with its scope. The result is `None` if the scope was killed.
+/// A task with its scope. The result is `None` if the scope was killed, or the task has panicked.
 struct Scoped<F> {
     scope: Option<Arc<Scope>>,
     task: u64,
@@ -178,23 +182,11 @@ impl<F: Future> Future for Scoped<F> {
             Ok(done) => done.map(Some),
             Err(panic) => {
                 note_panic(scope, &*panic);
-                resume_unwind(panic)
+                Poll::Ready(None)
             }
         }
     }
 }
 
 /// The result of a task; an error if its scope was killed, or if it panicked.
-pub(crate) struct Joined<T>(SimJoinHandle<Option<T>>);
-
-impl<T> Future for Joined<T> {
-    type Output = Result<T, SimJoinError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(context).map(|joined| match joined {
-            Ok(Some(value)) => Ok(value),
-            Ok(None) => Err(SimJoinError::Cancelled),
-            Err(error) => Err(error),
-        })
-    }
-}
+pub(crate) type Joined<T> = oneshot::Receiver<T>;

@@ -43,9 +43,7 @@ pub struct Elections {
 /// Runs the scenario.
 pub fn elections(seed: u64, nodes: u64) -> Elections {
     take_panics();
-    let mut runtime = SimRt::with_seed(seed);
-    let result = runtime.block_on(simulate(seed, nodes));
-    drop(runtime);
+    let result = SimRt::with_seed(seed).block_on(simulate(seed, nodes));
     Elections { panics: take_panics(), ..result }
 }
 

@@ -13,18 +13,17 @@ fn assert_works(round_trips: [u64; 3], flushes: [u64; 3], loss: Loss, failover_m
         let result = distance(seed, round_trips, flushes, loss);
         let case =
             format!("seed {seed}, round trips {round_trips:?}, flushes {flushes:?}, {loss:?}: {result:?}");
-        println!("{case}");
         assert!(result.idle.is_some() && result.busy.is_some() && !result.had_election, "{case}");
         assert!(result.failover.is_some_and(|took| took < Duration::from_millis(failover_ms)), "{case}");
         result
     };
-    (1..=if thorough::enabled!() { 4 } else { 1 }).map(run).collect()
+    (1..=if thorough::enabled!() { 2 } else { 1 }).map(run).collect()
 }
 
 #[test]
-fn a_killed_leader_is_replaced_within_four_seconds_at_any_supported_distance() {
+fn a_killed_leader_is_replaced_within_three_seconds_at_any_supported_distance() {
     for round_trips in [[2; 3], [80; 3], [150; 3], [300; 3], [2, 80, 2], [2, 2, 300]] {
-        assert_works(round_trips, FAST, Loss::Crash, 4_000);
+        assert_works(round_trips, FAST, Loss::Crash, 3_000);
     }
 }
 

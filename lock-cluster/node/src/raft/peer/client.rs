@@ -10,8 +10,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,10 +20,10 @@ use super::super::types::{PeerNode, Position, Snapshot, Vote};
 use super::channel::Channel;
 use super::failure::{broken, late, silent_for, unreachable};
 use super::hello::Purpose;
-use super::messages::{Answer, C, CHUNK_BYTES, Call, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use super::messages::{Answer, C, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader};
 use super::network::{Connection, Peer, PeerNetwork};
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE};
-use super::pump::{AppendResult, Pump};
+use super::pump::{Pump, Reply};
 
 impl RaftNetworkFactory<C> for PeerNetwork {
     type Network = PeerLink;
@@ -122,6 +122,7 @@ impl Peer {
         let stall = self.network.timing.scale(STALL_DEADLINE);
         timeout(stall, self.pass_faults()).await.map_err(|_| late("connecting"))?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
+        self.network.peers.note_disk(self.id, connection.disk);
         let Channel { mut sender, mut receiver } = connection.channel;
         let Snapshot { meta, snapshot: state } = snapshot;
         tracing::info!(peer.id = self.id, bytes = state.len(), "sending a snapshot to a member");
@@ -153,7 +154,7 @@ impl RaftNetworkV2<C> for PeerLink {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<C>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Reply>, RPCError<C>>>
     where
         S: Stream<Item = AppendEntriesRequest<C>> + OptionalSend + Unpin + 'static,
     {
@@ -176,24 +177,17 @@ impl RaftNetworkV2<C> for PeerLink {
         &mut self,
         rpc: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         let mut answers = self.stream_append(futures::stream::iter([rpc]), option).await?;
-        match answers.next().await {
-            Some(answer) => Ok(match answer? {
-                Ok(matching) => AppendEntriesResponse::PartialSuccess(matching),
-                Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-                Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-            }),
-            None => Err(broken(io::ErrorKind::UnexpectedEof.into())),
-        }
+        answers.next().await.unwrap_or_else(|| Err(broken(io::ErrorKind::UnexpectedEof.into())))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.ask_vote(Call::Vote(rpc)).await
+        self.peer.ask_vote(Call::Vote(Candidacy::new(rpc))).await
     }
 
     async fn pre_vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.ask_vote(Call::PreVote(rpc)).await
+        self.peer.ask_vote(Call::PreVote(Candidacy::new(rpc))).await
     }
 
     async fn transfer_leader(

@@ -1,9 +1,14 @@
-//! What members send to each other on call and snapshot connections. Append connections carry the library's own requests
-//! and results, one per frame. An empty frame is a sign of life.
+//! What members send to each other, one message per frame. An empty frame is a sign of life.
+//!
+//! Members of different releases work together, so the bytes must not change (`wire_tests.rs`).
 
 use std::io;
 
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
+use lock_api::frame::decode;
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, StreamAppendResult, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
+};
 use serde::{Deserialize, Serialize};
 
 use super::super::types::{Cfg, Membership, Position, Vote};
@@ -18,9 +23,9 @@ pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
 
 /// Refuses a request that has the vote of one term and the commit position of a later one.
 ///
-/// Our version of the library can make such a request when a leader is elected again while its old
+/// A leader of a release before 0.6 can make such a request if it is elected again while its old
 /// stream still runs (openraft issue 2245). A follower of the old term would then commit entries
-/// that were replaced. Both ends check, because the other one may run an earlier release.
+/// that were replaced.
 pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     match request.leader_commit {
         Some(commit) if commit.leader_id.term > request.vote.leader_id.term => {
@@ -30,11 +35,61 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     }
 }
 
+/// The answer on an append connection, and a hint where the follower's log ends if it lacks entries.
+/// The hint saves the leader a search of many round trips. Releases before 0.6 send none, and ignore it.
+#[derive(Serialize)]
+pub(super) struct Appended(StreamAppendResult<C>, Option<Vec<Position>>);
+
+impl Appended {
+    pub(super) fn new(mut result: AppendResult<C>) -> Self {
+        let hint = match &mut result {
+            Err(AppendError::Conflict { hint, .. }) => hint.take().map(|hint| hint.log_ids),
+            _ => None,
+        };
+        Self(result.map_err(Into::into), hint)
+    }
+
+    pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
+        let (result, rest) =
+            postcard::take_from_bytes::<StreamAppendResult<C>>(frame).map_err(io::Error::other)?;
+        let mut result = result.map_err(Into::into);
+        if let Err(AppendError::Conflict { hint, .. }) = &mut result
+            && !rest.is_empty()
+        {
+            *hint = decode::<Option<_>>(rest)?.map(ConflictHint::new);
+        }
+        Ok(result)
+    }
+}
+
+/// A request for a vote or a pre-vote.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Candidacy {
+    pub(super) vote: Vote,
+    last_log_id: Option<Position>,
+    /// Whether the leader of the term before has asked the candidate to take over.
+    is_hand_over: bool,
+}
+
+impl Candidacy {
+    pub(super) fn new(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest<C>) -> Self {
+        Self { vote, last_log_id, is_hand_over: leadership_transfer_from.is_some() }
+    }
+
+    /// Returns the request for a voter whose own vote is `own`. The library needs the leader that
+    /// hands over. A term has one leader, so a voter that is in the term before knows it.
+    pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
+        let Self { vote, last_log_id, is_hand_over } = self;
+        let is_from_own_leader = is_hand_over && own.leader_id.term + 1 == vote.leader_id.term;
+        VoteRequest { vote, last_log_id, leadership_transfer_from: is_from_own_leader.then_some(own) }
+    }
+}
+
 /// A request on a call connection.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Call {
-    Vote(VoteRequest<C>),
-    PreVote(VoteRequest<C>),
+    Vote(Candidacy),
+    PreVote(Candidacy),
     TransferLeader(TransferLeaderRequest<C>),
     /// Asks whether the asking node belongs to the cluster. It sends the newest membership that it knows.
     Status(Option<Position>),

@@ -13,21 +13,20 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use lock_api::frame::decode;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::super::commit_hold::CommitHold;
 use super::channel::Channel;
 use super::failure::{broken, late, unreachable};
-use super::messages::{C, check_terms};
+use super::messages::{Appended, C};
 use super::pace::{SIGN_OF_LIFE, STALL_DEADLINE, WINDOW};
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
 use crate::timing::Timing;
 
-pub(super) type AppendResult = Result<StreamAppendResult<C>, RPCError<C>>;
+pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;
 
 /// Bytes that may wait for the socket before the next request is taken.
 const WRITE_AHEAD_BYTES: usize = 256 << 10;
@@ -82,7 +81,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
 
     /// The next answer; `None` when all are in and there is nothing more to send. An error ends the stream and the
     /// connection: the library continues after the last answer that it got.
-    pub(super) async fn next(&mut self) -> Option<AppendResult> {
+    pub(super) async fn next(&mut self) -> Option<Reply> {
         let mut channel = self.channel.take()?;
         loop {
             if self.input.is_none() && !self.is_waiting(&channel) {
@@ -104,11 +103,11 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             let done = match step {
                 Ok(Step::Answer(Some(frame))) if self.outstanding > 0 => {
                     self.outstanding -= 1;
-                    let answer = decode::<StreamAppendResult<C>>(&frame);
+                    let answer = Appended::decode(&frame);
                     match answer {
                         Ok(Ok(_)) => self.channel = Some(channel),
-                        // A refusal ends the stream. A new leader may get several while it searches
-                        // for the end of the follower's log, so it keeps the connection.
+                        // A refusal ends the stream. A new leader gets one from each follower
+                        // that is behind, and should not pay for a new connection.
                         Ok(Err(_)) if !self.is_waiting(&channel) => *self.idle = Some(channel),
                         _ => {}
                     }
@@ -161,7 +160,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
         requests: impl IntoIterator<Item = AppendEntriesRequest<C>>,
     ) -> Result<(), RPCError<C>> {
         for request in requests {
-            check_terms(&request).map_err(broken)?;
             channel.sender.put(&request).map_err(broken)?;
             self.outstanding += 1;
         }
@@ -198,7 +196,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::test_support::{pair, request, with_commit_of_term};
+    use lock_api::frame::decode;
+
+    use super::super::test_support::{pair, request};
     use super::*;
     use crate::raft::COMMIT_HELD;
 
@@ -254,17 +254,6 @@ mod tests {
         let answer = Pump::new(Box::pin(trickle), near, &mut idle, 2, faults, Timing::default()).next().await;
         assert!(matches!(answer, Some(Err(RPCError::Unreachable(_)))), "{answer:?}");
         assert!(began.elapsed() < 2 * STALL_DEADLINE, "{:?}", began.elapsed());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_request_with_the_commit_of_a_later_term_is_not_sent() {
-        let (near, mut far) = pair(64 << 10).await;
-        let input = futures::stream::iter([with_commit_of_term(1), with_commit_of_term(2)]);
-        let (mut idle, faults) = (None, NodeFaults::new(false, &[]));
-        let answer = Pump::new(input, near, &mut idle, 2, faults, Timing::default()).next().await;
-        assert!(matches!(answer, Some(Err(RPCError::Network(_)))), "{answer:?}");
-        assert!(far.receiver.next().await.unwrap().is_some());
-        assert!(far.receiver.next().await.unwrap().is_none());
     }
 
     fn bare_commit() -> AppendEntriesRequest<C> {

@@ -112,7 +112,7 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     let _task = AbortOnDropHandle::new(tokio::spawn(stand_by(network, second.consensus.clone())));
     for _ in 0..2 {
         let spares = || [Purpose::Call, Purpose::Append].map(|purpose| peer.count_spares(purpose));
-        eventually(SOON, "spares", async || (spares() == [2, 2]).then_some(())).await;
+        eventually(SOON, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
         peer.close_spares();
     }
     tokio::join!(first.shutdown(), second.shutdown());

@@ -26,7 +26,7 @@ use super::super::types::{Meta, Position, Snapshot};
 use super::channel::{Channel, Key, Receiver, Sender, denied};
 use super::hello::{self, Hello, Purpose};
 use super::messages::{
-    Answer, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
+    Answer, Appended, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
 };
 use super::pace::{IDLE_DEADLINE, STALL_DEADLINE};
 use super::peers::Peers;
@@ -140,23 +140,21 @@ impl PeerPort {
         let receiver = Arc::new(Mutex::new(receiver));
         // The library ends its stream when it refuses a request. The leader then begins another one.
         loop {
-            let refused = CancellationToken::new();
-            let _ends_the_reading = refused.clone().drop_guard();
+            // A task of the library reads the requests. It ends with the answers.
             let requests = self.clone().requests(hello, receiver.clone().lock_owned().await);
-            // A task of the library reads the requests.
-            let requests = Box::pin(requests.take_until(refused.clone().cancelled_owned()));
-            let mut answers =
-                Box::pin(self.consensus.raft().stream_append(requests)).ready_chunks(ANSWERS_AT_ONCE);
-            while !refused.is_cancelled() {
+            let answers = self.consensus.raft().stream_append(Box::pin(requests));
+            let mut answers = Box::pin(answers).ready_chunks(ANSWERS_AT_ONCE);
+            let mut is_refused = false;
+            while !is_refused {
                 let Some(ready) = answers.next().await else { return Ok(()) };
                 for answer in ready {
                     let answer = answer.map_err(io::Error::other)?;
-                    if answer.is_err() {
-                        // Before the leader knows, or that task could read the next stream's request.
-                        refused.cancel();
-                        drop(receiver.lock().await);
-                    }
-                    sender.put(&answer)?;
+                    is_refused |= answer.is_err();
+                    sender.put(&Appended::new(answer))?;
+                }
+                if is_refused {
+                    // Waits for the end of that task, or it could read the next stream's first request.
+                    drop(receiver.lock().await);
                 }
                 if !self.faults.reaches(hello.from.member) {
                     return silence().await;
@@ -210,11 +208,15 @@ impl PeerPort {
         }
         let failed = |error: &dyn std::fmt::Display| Answer::Failed(error.to_string());
         let raft = self.consensus.raft();
+        let own = raft.metrics().borrow_watched().vote;
         Ok(match call {
-            Call::Vote(request) => raft.vote(request).await.map_or_else(|error| failed(&error), Answer::Vote),
-            Call::PreVote(request) => {
-                raft.pre_vote(request).await.map_or_else(|error| failed(&error), Answer::Vote)
+            Call::Vote(request) => {
+                raft.vote(request.into_request(own)).await.map_or_else(|error| failed(&error), Answer::Vote)
             }
+            Call::PreVote(request) => raft
+                .pre_vote(request.into_request(own))
+                .await
+                .map_or_else(|error| failed(&error), Answer::Vote),
             Call::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
                 Ok(Ok(())) => Answer::LeaderTransferred,
                 Ok(Err(error)) => failed(&error),

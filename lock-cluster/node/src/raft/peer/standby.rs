@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -55,14 +55,14 @@ async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
     let mut slowness = Slowness::after(SLOW_IN_A_ROW);
     let mut is_silent = false;
     loop {
-        let round_trip = peer.ask_status(None).await.map(|answered| answered.round_trip);
+        let ((), answered) = join(open_spares(&peer), peer.ask_status(None)).await;
+        let round_trip = answered.map(|answered| answered.round_trip);
         consensus.set_round_trip(peer.id, round_trip.as_ref().ok().copied());
         match round_trip {
             Ok(round_trip) => {
                 is_silent = false;
                 report(&peer, round_trip, &mut slowness);
                 peer.send_signs_of_life();
-                open_spares(&peer).await;
             }
             Err(error) => {
                 peer.close_spares();

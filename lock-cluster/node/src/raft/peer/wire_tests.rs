@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::impls::{Entry, EntryPayload};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, ConflictHint, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::channel::{PATTERN, PROTOCOL};
 use super::hello::{Hello, Purpose, Refusal, Welcome};
-use super::messages::{Answer, C, Call, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use super::messages::{Answer, Appended, C, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader};
 use crate::raft::identity::PeerId;
 use crate::raft::types::{Batch, CommittedLeaderId, Membership, PeerNode, Position, Vote};
 use crate::raft::{ClusterId, DiskId};
@@ -45,6 +45,11 @@ fn leader() -> Vote {
     Vote::new_committed(5, 2)
 }
 
+fn vote_request(is_hand_over: bool) -> VoteRequest<C> {
+    let leadership_transfer_from = is_hand_over.then(|| Vote::new_committed(4, 1));
+    VoteRequest { vote: Vote::new(5, 2), last_log_id: Some(at(7)), leadership_transfer_from }
+}
+
 fn members() -> openraft::Membership<u64, PeerNode> {
     let node =
         PeerNode { peer_addr: "p".into(), client_url: "c".into(), disk: Some(DISK), cluster: Some(CLUSTER) };
@@ -69,19 +74,15 @@ fn the_greeting_keeps_its_bytes() {
 
 #[test]
 fn calls_and_their_answers_keep_their_bytes() {
-    let request = |leadership_transfer| VoteRequest {
-        vote: Vote::new(5, 2),
-        last_log_id: Some(at(7)),
-        leadership_transfer,
-    };
-    assert_bytes(Call::Vote(request(true)), "00 050200 010407 01");
-    assert_bytes(Call::PreVote(request(false)), "01 050200 010407 00");
+    let request = |is_hand_over| Candidacy::new(vote_request(is_hand_over));
+    assert_bytes(Call::Vote(request(true)), "00 05010200 010407 01");
+    assert_bytes(Call::PreVote(request(false)), "01 05010200 010407 00");
     assert_bytes(
         Call::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
-        "02 050201 03 010407",
+        "02 05010201 03 010407",
     );
     assert_bytes(Call::Status(Some(at(7))), "03 010407");
-    assert_bytes(Answer::Vote(VoteResponse::new(leader(), Some(at(7)), false)), "00 050201 00 010407");
+    assert_bytes(Answer::Vote(VoteResponse::new(leader(), Some(at(7)), false)), "00 05010201 00 010407");
     assert_bytes(Answer::LeaderTransferred, "01");
     assert_bytes(Answer::Status(PeerStatus { has_cluster: true, removed: Some(at(7)) }), "02 01 010407");
     assert_bytes(Answer::Failed("x".into()), "03 0178");
@@ -99,18 +100,41 @@ fn entries_and_their_answers_keep_their_bytes() {
             entries,
             leader_commit: Some(at(3)),
         },
-        "050201 010406 03 0407 00 0408 01 03020900 0409 02 MEMBERS 010403",
+        "05010201 010406 03 0407 00 0408 01 03020900 0409 02 MEMBERS 010403",
     );
     assert_bytes::<StreamAppendResult<C>>(Ok(Some(at(7))), "00 010407");
     assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::Conflict(at(7))), "01 00 0407");
-    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 050201");
+    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 05010201");
 }
 
 #[test]
 fn snapshots_and_their_answers_keep_their_bytes() {
     let membership = Membership::new(Some(at(6)), members());
     let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
-    assert_bytes(header, "050201 010407 010406 MEMBERS ac02");
-    assert_bytes(SnapshotAnswer::Done(leader()), "00 050201");
+    assert_bytes(header, "05010201 010407 010406 MEMBERS ac02");
+    assert_bytes(SnapshotAnswer::Done(leader()), "00 05010201");
     assert_bytes(SnapshotAnswer::Failed("x".into()), "01 0178");
+}
+
+#[test]
+fn the_hint_of_a_conflict_follows_the_bytes_that_earlier_releases_read_and_may_be_missing() {
+    let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
+    let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
+    let bytes = postcard::to_stdvec(&Appended::new(hinted.clone())).unwrap();
+    assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
+    assert_eq!(Appended::decode(&bytes).unwrap(), hinted);
+    assert_eq!(Appended::decode(&bytes[..4]).unwrap(), conflict(None));
+    let earlier: StreamAppendResult<C> = lock_api::frame::decode(&bytes).unwrap();
+    assert_eq!(earlier, Err(StreamAppendError::Conflict(at(7))));
+}
+
+#[test]
+fn a_hand_over_counts_only_against_the_leader_of_the_term_before() {
+    for (is_hand_over, own_term, counts) in
+        [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)]
+    {
+        let received =
+            Candidacy::new(vote_request(is_hand_over)).into_request(Vote::new_committed(own_term, 1));
+        assert_eq!(received, vote_request(counts));
+    }
 }

@@ -82,3 +82,14 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
         assert!(lines.len() == 1 && lines[0].contains("--max-round-trip"), "{lines:#?}");
     }
 }
+
+#[tokio::test]
+async fn a_leader_that_gets_no_answers_is_replaced_although_its_followers_hear_it() {
+    let cluster = Cluster::start().await;
+    let deaf = cluster.leader().await;
+    cluster.until_measured((deaf + 1) % 3, 0.0).await;
+    for id in 1..=3 {
+        cluster.arm(deaf, &format!("raft.peer/{id}"), "drop-reply").await;
+    }
+    eventually(SOON, "another leader", async || (cluster.leader().await != deaf).then_some(())).await;
+}

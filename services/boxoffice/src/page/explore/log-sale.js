@@ -44,7 +44,7 @@ export async function isolateLeader(watch, tell, cleared) {
  * @param {AbortSignal} cleared
  */
 async function buyWithoutLeader(eventId, tell, cleared) {
-  // A leader appends only two entries that it cannot commit. Right after the health checks, Ben's request is one of them.
+  // An isolated leader appends entries for only a second. Right after the health checks, Ben's request is among the first.
   const topology = await ask("GET", "/v1/topology?fresh=true");
   if (cleared.aborted || !succeeded(topology)) return false;
   const { leader } = topology.body.cluster;

@@ -43,7 +43,7 @@ export const leader = {
     async (shop, facts, reveal) => {
       const { eventId = "" } = facts;
       await watch.during(eventId, "Ben", async () => {
-        // A leader appends only two entries that it cannot commit. Right after the health checks, Ben's request is one of them.
+        // An isolated leader appends entries for only a second. Right after the health checks, Ben's request is among the first.
         facts.cut = (await shop.call("GET", "/v1/topology?fresh=true")).cluster.leader;
         expect(facts.cut);
         await shop.arm(`raft.peer/${facts.cut}`, { effect: "error=503" });

@@ -1,0 +1,84 @@
+//! tokio's watch channel, but it wakes its receivers in a fixed order. tokio's own order is random,
+//! so a seed would not repeat.
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
+use openraft_rt::{OptionalSend, OptionalSync};
+use tokio::sync::{Notify, watch};
+
+pub(crate) struct OrderedWatch;
+
+/// The sender or a receiver.
+#[derive(Clone)]
+pub(crate) struct End<E> {
+    end: E,
+    changed: Changed,
+}
+
+/// Wakes the receivers. It also does so when an end is dropped, which may have been the last sender.
+#[derive(Clone, Default)]
+struct Changed(Arc<Notify>);
+
+impl Drop for Changed {
+    fn drop(&mut self) {
+        self.0.notify_waiters();
+    }
+}
+
+impl Watch for OrderedWatch {
+    type Sender<T: OptionalSend + OptionalSync> = End<watch::Sender<T>>;
+    type Receiver<T: OptionalSend + OptionalSync> = End<watch::Receiver<T>>;
+    type Ref<'a, T: OptionalSend + 'a> = watch::Ref<'a, T>;
+
+    fn channel<T: OptionalSend + OptionalSync>(value: T) -> (Self::Sender<T>, Self::Receiver<T>) {
+        let sender = End { end: watch::Sender::new(value), changed: Changed::default() };
+        let receiver = sender.subscribe();
+        (sender, receiver)
+    }
+}
+
+impl<T: OptionalSend + OptionalSync> WatchSender<OrderedWatch, T> for End<watch::Sender<T>> {
+    fn send(&self, value: T) -> Result<(), SendError<T>> {
+        self.end.send(value).map_err(|unsent| SendError(unsent.0))?;
+        self.changed.0.notify_waiters();
+        Ok(())
+    }
+
+    fn send_if_modified<F: FnOnce(&mut T) -> bool>(&self, modify: F) -> bool {
+        let is_modified = self.end.send_if_modified(modify);
+        if is_modified {
+            self.changed.0.notify_waiters();
+        }
+        is_modified
+    }
+
+    fn borrow_watched(&self) -> watch::Ref<'_, T> {
+        self.end.borrow()
+    }
+
+    fn subscribe(&self) -> End<watch::Receiver<T>> {
+        End { end: self.end.subscribe(), changed: self.changed.clone() }
+    }
+}
+
+impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for End<watch::Receiver<T>> {
+    async fn changed(&mut self) -> Result<(), RecvError> {
+        loop {
+            // There is one thread, so no change falls between this check and the wait.
+            match self.end.changed().now_or_never() {
+                Some(changed) => return changed.map_err(|_| RecvError(())),
+                None => self.changed.0.notified().await,
+            }
+        }
+    }
+
+    fn borrow_watched(&self) -> watch::Ref<'_, T> {
+        self.end.borrow()
+    }
+
+    fn borrow_and_update(&mut self) -> watch::Ref<'_, T> {
+        self.end.borrow_and_update()
+    }
+}
