@@ -4,7 +4,7 @@
 //! [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep their order: a keep-alive that arrived
 //! before an `Expire` wins. What makes the entries fewer:
 //!
-//! * Before it takes the commands, the collector lets the node's other tasks run a few times ([`TURNS`]). So calls that have
+//! * Before it takes the commands, the collector lets the node's other tasks run a few times ([`TURNS_MIN`]). So calls that have
 //!   arrived on a socket become part of this entry.
 //! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an acquire that has to
 //!   wait for the lock anyway: it goes with the release that it waits for.
@@ -39,8 +39,9 @@ const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
 /// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next command.
 const RELEASE_DELAY: Duration = Duration::from_millis(20);
 /// How often the other tasks may run before the commands are taken. The first time reads what has arrived, the second puts
-/// it into the queue, and the others do the same for clients that were just answered.
-const TURNS: usize = 8;
+/// it into the queue. Each command of the last entry adds a turn, because its client may soon send the next one.
+const TURNS_MIN: usize = 2;
+const TURNS_MAX: usize = 24;
 /// Commands of clients that may wait.
 const QUEUE_MAX: usize = 8_192;
 /// Room for the node's own commands.
@@ -71,7 +72,10 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(replica: Arc<Replica>) -> (Self, Collector) {
         let (sender, queue) = mpsc::channel(QUEUE_MAX + RESERVE);
-        (Self { sender, replica: replica.clone() }, Collector { queue, replica, acquires_before: Vec::new() })
+        (
+            Self { sender, replica: replica.clone() },
+            Collector { queue, replica, turns: TURNS_MIN, acquires_before: Vec::new() },
+        )
     }
 
     pub(super) fn len(&self) -> usize {
@@ -119,6 +123,7 @@ impl Queue {
 pub(super) struct Collector {
     queue: mpsc::Receiver<Proposal>,
     replica: Arc<Replica>,
+    turns: usize,
     /// The acquires of the entries in progress, which the state does not know yet.
     acquires_before: Vec<Weak<Vec<Command>>>,
 }
@@ -128,7 +133,7 @@ impl Collector {
     /// the queue is closed.
     pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
         next.add(self.queue.recv().await?);
-        for _ in 0..TURNS {
+        for _ in 0..self.turns {
             R::let_others_run().await;
         }
         let began = R::now();
@@ -146,6 +151,7 @@ impl Collector {
                 next.add(proposal?);
             }
         }
+        self.turns = (TURNS_MIN + next.commands.len()).min(TURNS_MAX);
         let acquires = next.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
         next.acquires = Arc::new(acquires.cloned().collect());
         self.acquires_before.retain(|acquires| acquires.strong_count() > 0);
