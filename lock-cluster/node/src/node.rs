@@ -198,7 +198,7 @@ impl Node {
     }
 
     /// Does the same as [`Node::shutdown`]. A leader first lets another member take over, so that
-    /// clients do not have to wait for an election. That takes at most a second and two round trips.
+    /// clients do not have to wait for an election. By default it waits for at most a second and two round trips.
     pub async fn hand_over_and_shut_down(self) {
         if !self.is_among_all {
             self.consensus.hand_over(&self.service.status()).await;

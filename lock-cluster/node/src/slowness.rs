@@ -1,4 +1,6 @@
 //! Notices a slow disk or member, and makes sure that the log reports it only once.
+//!
+//! The operator needs the time to choose a setting. So a time that has doubled is reported again.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::timing::{SETTING, Timing};
+use crate::timing::{Timing, advice};
 
 /// After so many measurements in time, the next slow one is reported again.
 const IN_TIME_IN_A_ROW: u32 = 30;
@@ -18,33 +20,36 @@ const WRITE_STALLED: Duration = Duration::from_secs(3);
 
 /// Turns a series of measurements into the beginning and the end of a slow period.
 pub(crate) struct Slowness {
+    limit: Duration,
     slow_in_a_row: u32,
-    is_slow: bool,
-    /// The last measurements that all contradict `is_slow`.
-    contrary: u32,
+    /// The last time that was reported, during a slow period.
+    reported: Option<Duration>,
+    /// How many of the last measurements were slow enough for a report, and how many were in time.
+    slow: u32,
+    in_time: u32,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    Began,
-    Ended,
+    Slower,
+    InTime,
 }
 
 impl Slowness {
-    /// A slow period begins after so many slow measurements in a row.
-    pub(crate) fn after(slow_in_a_row: u32) -> Self {
-        Self { slow_in_a_row, is_slow: false, contrary: 0 }
+    /// A slow period begins after so many measurements in a row above the limit.
+    pub(crate) fn new(limit: Duration, slow_in_a_row: u32) -> Self {
+        Self { limit, slow_in_a_row, reported: None, slow: 0, in_time: 0 }
     }
 
-    pub(crate) fn note(&mut self, is_slow: bool) -> Option<Change> {
-        self.contrary = if is_slow == self.is_slow { 0 } else { self.contrary + 1 };
-        let (needed, change) =
-            if is_slow { (self.slow_in_a_row, Change::Began) } else { (IN_TIME_IN_A_ROW, Change::Ended) };
-        if self.contrary < needed {
-            return None;
+    pub(crate) fn note(&mut self, time: Duration) -> Option<Change> {
+        let is_news = time > self.reported.map_or(self.limit, |reported| 2 * reported);
+        self.slow = if is_news { self.slow + 1 } else { 0 };
+        self.in_time = if time > self.limit { 0 } else { self.in_time.saturating_add(1) };
+        if self.slow >= self.slow_in_a_row {
+            (self.reported, self.slow) = (Some(time), 0);
+            return Some(Change::Slower);
         }
-        (self.is_slow, self.contrary) = (is_slow, 0);
-        Some(change)
+        self.reported.take_if(|_| self.in_time >= IN_TIME_IN_A_ROW).map(|_| Change::InTime)
     }
 }
 
@@ -86,18 +91,22 @@ impl DiskWatch {
 
     /// Logs when the disk of the member `id` becomes slow, until it is dropped.
     pub(crate) async fn report(self, id: u64, timing: Timing) {
-        let mut slowness = Slowness::after(1);
+        let mut slowness = Slowness::new(timing.scale(WRITE_SLOW), 1);
         loop {
             sleep(DISK_CHECK_EVERY).await;
             let ended = self.writes().longest.take();
-            let Some(longest) = ended.max(self.waiting()) else { continue };
-            match slowness.note(longest > timing.scale(WRITE_SLOW)) {
-                Some(Change::Began) => tracing::warn!(
-                    "the disk of member {id} is slow: a write has waited {} ms. The cluster may fail to grant \
-                     locks. If this is usual for your disk, raise {SETTING} to that time on all members",
-                    longest.as_millis()
+            // A write that does not end is reported once, and again with its whole time.
+            let waiting = self.waiting().filter(|_| slowness.reported.is_none());
+            let Some(longest) = ended.max(waiting) else { continue };
+            match slowness.note(longest) {
+                Some(Change::Slower) => tracing::warn!(
+                    "the disk of member {id} is slow: a write has waited {} ms{}. The cluster may fail to grant locks. {}",
+                    longest.as_millis(),
+                    if waiting > ended { " so far" } else { "" },
+                    // The wait may include the write before it.
+                    advice(longest / 2)
                 ),
-                Some(Change::Ended) => tracing::info!("the disk of member {id} writes in time again"),
+                Some(Change::InTime) => tracing::info!("the disk of member {id} writes in time again"),
                 None => {}
             }
         }
@@ -114,13 +123,15 @@ mod tests {
 
     #[test]
     fn a_slow_period_is_reported_once_even_if_some_answers_are_in_time() {
-        let mut slowness = Slowness::after(3);
-        let mut note = |is_slow, times| Vec::from_iter((0..times).filter_map(|_| slowness.note(is_slow)));
-        assert_eq!((note(true, 2), note(false, 1), note(true, 2)), (vec![], vec![], vec![]));
-        assert_eq!(note(true, 100), [Change::Began]);
-        assert_eq!((note(false, IN_TIME_IN_A_ROW - 1), note(true, 5)), (vec![], vec![]));
-        assert_eq!(note(false, 100), [Change::Ended]);
-        assert_eq!(note(true, 3), [Change::Began]);
+        let mut slowness = Slowness::new(Duration::from_millis(300), 3);
+        let mut note =
+            |ms, times| Vec::from_iter((0..times).filter_map(|_| slowness.note(Duration::from_millis(ms))));
+        assert_eq!((note(400, 2), note(300, 1), note(400, 2)), (vec![], vec![], vec![]));
+        assert_eq!(note(400, 100), [Change::Slower]);
+        assert_eq!((note(300, IN_TIME_IN_A_ROW - 1), note(400, 5)), (vec![], vec![]));
+        assert_eq!(note(300, 100), [Change::InTime]);
+        assert_eq!(note(400, 3), [Change::Slower]);
+        assert_eq!((note(800, 9), note(801, 9)), (vec![], vec![Change::Slower]));
     }
 
     #[tokio::test(start_paused = true)]

@@ -82,7 +82,7 @@ class LockClient:
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
     client token, if it has one. `label` names this client in `lockctl list`.
 
-    Far nodes need no setting, only time. Make `ttl` and `wait` at least 30 round trips long, such as 10 seconds for 300 ms.
+    Far nodes need no setting, only time. Make `ttl` and `wait` at least 5 seconds and 30 round trips: 10 seconds for 300 ms.
     With less, a change of leader can cost you the lock.
 
     Create one client when your module is imported. It also works in each forked worker, as with `gunicorn --preload`.

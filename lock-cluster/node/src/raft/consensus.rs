@@ -16,6 +16,7 @@ use openraft::impls::OneshotResponder;
 use openraft::network::RaftNetworkFactory;
 use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy};
+use tokio_util::sync::CancellationToken;
 
 use super::ids::{ClusterId, DiskId};
 use super::log::LogStore;
@@ -54,6 +55,8 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) is_campaigning: Arc<AtomicBool>,
     /// The last round trip to each member that answers, see `peer/standby.rs`.
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
+    /// Ends the timers.
+    stopping: CancellationToken,
     addresses: Addresses,
     /// For how long no leader has sent anything.
     silence: Arc<dyn Fn() -> Duration + Send + Sync>,
@@ -71,6 +74,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
             round_trips: self.round_trips.clone(),
+            stopping: self.stopping.clone(),
             addresses: self.addresses,
             silence: self.silence.clone(),
         }
@@ -122,10 +126,12 @@ impl<R: ServiceRt> Consensus<R> {
             timing,
             is_campaigning: Arc::new(AtomicBool::new(true)),
             round_trips: Arc::default(),
+            stopping: CancellationToken::new(),
             addresses: Addresses::Logged,
             silence: Arc::new(|| Duration::ZERO),
         };
-        drop(R::spawn(Timers::new(consensus.clone()).run()));
+        let (timers, stopping) = (Timers::new(consensus.clone()), consensus.stopping.clone());
+        drop(R::spawn(async move { drop(R::select2(stopping.cancelled(), timers.run()).await) }));
         Ok(consensus)
     }
 
@@ -256,6 +262,8 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Stops taking part, and closes the log.
     pub async fn shutdown(&self) {
+        // First, because the library logs an error for each call after its end.
+        self.stopping.cancel();
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "the consensus library did not stop cleanly");
         }

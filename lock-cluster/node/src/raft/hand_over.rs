@@ -5,7 +5,7 @@
 //! election at once (Ongaro's dissertation, section 3.10). That follower may have failed a moment ago,
 //! so the leader soon asks the next one. If none takes over, the usual election follows.
 //!
-//! The limits are for members that are near. The measured round trips are added to them.
+//! The limits grow with the [`Timing`](crate::Timing), and the measured round trips are added to them.
 
 use std::time::Duration;
 
@@ -23,16 +23,20 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
 /// A follower that has not answered for so long has probably stopped, too.
 const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
 /// How long the leader waits before it asks the next follower. If it asked all at once, they would split the votes.
-const TRY_MAX: Duration = Duration::from_millis(200);
+/// The first one must have time to write its vote to a slow disk.
+const TRY_MAX: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {
     /// Waits until another member leads, if this one does. The node must stop afterwards.
     #[doc(hidden)] // Public only for the simulation.
     pub async fn hand_over(&self, status: &ClusterStatus) {
         let round_trip = self.farthest().unwrap_or_default();
-        // The request, the election and the successor's first message.
-        let on_the_way = 2 * round_trip;
-        let successors = successors(status, round_trip);
+        // Two round trips carry the request, the election and the successor's first message.
+        let [try_max, total_max] =
+            [TRY_MAX, HAND_OVER_MAX].map(|limit| self.timing.scale(limit) + 2 * round_trip);
+        // A silence counts from the sending of the last heartbeat that was answered.
+        let successors =
+            successors(status, self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip);
         if successors.is_empty() {
             return;
         }
@@ -42,19 +46,13 @@ impl<R: ServiceRt> Consensus<R> {
             for &successor in successors.iter().cycle() {
                 // The library ignores this if an earlier successor has already got this node's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
-                if self
-                    .raft
-                    .wait(Some(TRY_MAX + on_the_way))
-                    .metrics(another_leads, "a new leader")
-                    .await
-                    .is_ok()
-                {
+                if self.raft.wait(Some(try_max)).metrics(another_leads, "a new leader").await.is_ok() {
                     break;
                 }
             }
             Some(())
         };
-        match R::timeout(HAND_OVER_MAX + on_the_way, handing_over).await {
+        match R::timeout(total_max, handing_over).await {
             Ok(Some(())) => tracing::info!("another member has taken over as the leader"),
             _ => tracing::info!(?successors, "the leader stops before another member has taken over"),
         }
@@ -62,12 +60,11 @@ impl<R: ServiceRt> Consensus<R> {
 }
 
 /// Returns the running voters, first those that lack the fewest entries. Only a leader's status lists any.
-fn successors(status: &ClusterStatus, round_trip: Duration) -> Vec<u64> {
-    // The silence counts from the sending of the last heartbeat that was answered.
-    let silent_ms_max = SILENT_MS_MAX + 2 * round_trip.as_millis() as u64;
+fn successors(status: &ClusterStatus, silent_max: Duration) -> Vec<u64> {
     let is_voter = |id| status.members.iter().any(|member| member.id == id && member.voter);
     let voters = status.replication.iter().filter(|follower| is_voter(follower.id));
-    let running = voters.filter(|follower| follower.silent_ms.is_some_and(|ms| ms <= silent_ms_max));
+    let running = voters
+        .filter(|follower| follower.silent_ms.is_some_and(|ms| Duration::from_millis(ms) <= silent_max));
     let mut running = Vec::from_iter(running);
     running.sort_by_key(|follower| (follower.lag, follower.silent_ms));
     running.iter().map(|follower| follower.id).collect()
@@ -100,7 +97,6 @@ mod tests {
             status.members.push(MemberStatus { id, peer_addr, client_url, voter, disk_recorded: true });
             status.replication.push(Replication { id, matched_index: None, lag, silent_ms });
         }
-        assert_eq!(successors(&status, Duration::ZERO), [4, 3, 2]);
-        assert_eq!(successors(&status, Duration::from_millis(80)), [4, 3, 6, 2]);
+        assert_eq!(successors(&status, Duration::from_millis(SILENT_MS_MAX)), [4, 3, 2]);
     }
 }

@@ -47,6 +47,12 @@ fn a_distant_leader_that_stops_hands_over() {
     assert_works([300; 3], FAST, Loss::Stop, 1_800);
 }
 
+/// If the leader asked a second follower while the first writes its vote, they would split the votes.
+#[test]
+fn a_leader_that_stops_gives_a_slow_disk_time() {
+    assert_works([2; 3], [300; 3], Loss::Stop, 2_600);
+}
+
 #[test]
 fn a_leader_that_sends_but_receives_nothing_is_replaced() {
     assert_works([2; 3], FAST, Loss::Deaf, 6_000);

@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::super::ids::DiskId;
 use super::super::types::{PeerNode, Position, Snapshot, Vote};
 use super::channel::Channel;
-use super::failure::{broken, late, silent_for, unreachable};
+use super::failure::{broken, late, unreachable};
 use super::hello::Purpose;
 use super::messages::{Answer, C, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader};
 use super::network::{Connection, Peer, PeerNetwork};
-use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, STALL_DEADLINE};
+use super::pace::{RECONNECT_PAUSE, STALL_DEADLINE};
 use super::pump::{Pump, Reply};
 
 impl RaftNetworkFactory<C> for PeerNetwork {
@@ -57,9 +57,7 @@ pub(super) struct Answered<T> {
 impl Peer {
     /// Asks the member whether this node belongs to the cluster.
     pub(super) async fn ask_status(&self, membership: Option<Position>) -> io::Result<Answered<PeerStatus>> {
-        let deadline = self.network.timing.scale(CONNECT_DEADLINE);
-        let answered = timeout(deadline, self.call(Call::Status(membership))).await;
-        match answered.map_err(|_| silent_for(deadline))?? {
+        match self.call(Call::Status(membership)).await? {
             Answered { answer: Answer::Status(answer), disk, round_trip } => {
                 Ok(Answered { answer, disk, round_trip })
             }
@@ -67,7 +65,7 @@ impl Peer {
         }
     }
 
-    /// Has no deadline of its own: the library waits for a vote as long as the election lasts.
+    /// The library waits for a vote as long as the election lasts.
     async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
         match self.call(call).await.inspect_err(|error| self.report(error)).map_err(unreachable)?.answer {
             Answer::Vote(response) => Ok(response),
@@ -76,9 +74,10 @@ impl Peer {
     }
 
     async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
-        self.pass_faults().await;
-        if let Ok(answered) = self.call_over(self.connection(Purpose::Call).await?, &call).await {
-            return Ok(answered);
+        self.pass_faults().await?;
+        match self.call_over(self.connection(Purpose::Call).await?, &call).await {
+            Err(error) if error.kind() != io::ErrorKind::TimedOut => {}
+            answered => return answered,
         }
         // A spare can have ended unnoticed: the member's machine was restarted, or it runs a version
         // before 0.6, which closes the connection after one call. Each call is safe to repeat.
@@ -89,17 +88,20 @@ impl Peer {
     async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
         let sent_at = Instant::now();
         connection.channel.sender.send(call).await?;
-        let answer = connection.channel.receiver.receive().await?;
+        let answer = self.unless_silent(connection.channel.receiver.receive()).await??;
         let answered = Answered { answer, disk: connection.disk, round_trip: sent_at.elapsed() };
         self.keep(connection);
         Ok(answered)
     }
 
     /// Waits while the fault point `raft.peer/<id>` is armed.
-    async fn pass_faults(&self) {
-        while !self.network.faults.reaches(self.id) || !self.network.faults.hears(self.id) {
-            sleep(RECONNECT_PAUSE).await;
-        }
+    async fn pass_faults(&self) -> io::Result<()> {
+        self.unless_silent(async {
+            while !self.network.faults.reaches(self.id) || !self.network.faults.hears(self.id) {
+                sleep(RECONNECT_PAUSE).await;
+            }
+        })
+        .await
     }
 
     async fn append_channel(&self) -> Result<Channel, RPCError<C>> {
@@ -120,7 +122,7 @@ impl Peer {
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotAnswer> {
         let stall = self.network.timing.scale(STALL_DEADLINE);
-        timeout(stall, self.pass_faults()).await.map_err(|_| late("connecting"))?;
+        self.pass_faults().await?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
         self.network.peers.note_disk(self.id, connection.disk);
         let Channel { mut sender, mut receiver } = connection.channel;

@@ -30,6 +30,8 @@ const LEADER_WAIT: Duration = Duration::from_millis(500);
 const FAR_LEADER_WAIT: Duration = Duration::from_secs(2);
 /// How often a node logs what it waits for.
 const LOG_EVERY: Duration = Duration::from_secs(5);
+/// The same for a node that waits for its first leader: longer than distant members need to found a cluster.
+const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
 /// How often a node checks whether it has to ask the others, or to record a disk.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// How long a node waits for a leader before it asks the others. Longer than an election.
@@ -70,10 +72,12 @@ impl Founding {
                 has_asked = true;
                 self.ask_all().await;
             }
-            if logged.elapsed() >= LOG_EVERY && self.waits_for_leader().await {
+            if logged.elapsed() >= self.network.timing.scale(FIRST_LEADER_WAIT)
+                && self.waits_for_leader().await
+            {
                 logged = Instant::now();
                 tracing::warn!(
-                    cluster.id = ?self.network.identity.cluster(),
+                    cluster.id = self.network.identity.cluster().map(tracing::field::display),
                     "this node has nothing of the cluster's log, and waits for its leader. If it is a new member, add it \
                      (lockctl members add). Otherwise, check that the other members run, and read their logs"
                 );

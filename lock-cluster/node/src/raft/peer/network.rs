@@ -197,15 +197,19 @@ impl Peer {
 
     /// Opens a new connection.
     pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
-        let deadline = self.network.timing.scale(CONNECT_DEADLINE);
-        let opened = timeout(deadline, self.open_at_any_address(purpose)).await;
-        let opened = opened.unwrap_or_else(|_| Err(silent_for(deadline)));
+        let opened = self.unless_silent(self.open_at_any_address(purpose)).await?;
         match &opened {
             Ok(_) => self.network.peers.problems.end(self.id),
             Err(error) if has_lost_its_disk(error) => self.network.peers.expel(error.to_string()),
             Err(_) => {}
         }
         opened
+    }
+
+    /// Waits much longer than the setting allows, so that the time of a slow member can be reported.
+    pub(super) async fn unless_silent<T>(&self, answer: impl Future<Output = T>) -> io::Result<T> {
+        let deadline = self.network.timing.scale(CONNECT_DEADLINE);
+        timeout(deadline, answer).await.map_err(|_| silent_for(deadline))
     }
 
     /// Logs why a connection that was needed has failed, unless that is known.

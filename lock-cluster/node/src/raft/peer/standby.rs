@@ -19,7 +19,7 @@ use super::network::{Peer, PeerNetwork};
 use super::pace::{MEASURE_EVERY, SPARES};
 use crate::runtime::Tokio;
 use crate::slowness::{Change, Slowness};
-use crate::timing::SETTING;
+use crate::timing::advice;
 
 /// How often the list of members is read.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -52,7 +52,7 @@ pub(crate) async fn stand_by(network: PeerNetwork, consensus: Consensus<Tokio>) 
 }
 
 async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
-    let mut slowness = Slowness::after(SLOW_IN_A_ROW);
+    let mut slowness = Slowness::new(peer.network.timing.scale(ROUND_TRIP_SLOW), SLOW_IN_A_ROW);
     let mut is_silent = false;
     loop {
         let ((), answered) = join(open_spares(&peer), peer.ask_status(None)).await;
@@ -86,13 +86,16 @@ async fn open_spares(peer: &Peer) {
 
 fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
     let (id, timing, ms) = (peer.id, peer.network.timing, round_trip.as_millis());
-    match slowness.note(round_trip > timing.scale(ROUND_TRIP_SLOW)) {
-        Some(Change::Began) => tracing::warn!(
+    match slowness.note(round_trip) {
+        Some(Change::Slower) => tracing::warn!(
             "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The cluster may \
-             fail to grant locks. If this is usual for your network, raise {SETTING} on all members",
-            timing.max_round_trip().as_millis()
+             fail to grant locks. {}",
+            timing.max_round_trip().as_millis(),
+            advice(round_trip)
         ),
-        Some(Change::Ended) => tracing::info!("member {id} answers in time again: a round trip took {ms} ms"),
+        Some(Change::InTime) => {
+            tracing::info!("member {id} answers in time again: a round trip took {ms} ms")
+        }
         None => {}
     }
 }
