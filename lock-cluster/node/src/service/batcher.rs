@@ -8,6 +8,8 @@
 use std::mem::take;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use lock_api::{Problem, Reason};
@@ -27,6 +29,8 @@ use crate::runtime::ServiceRt;
 const SLOTS: usize = 2;
 /// How long an entry keeps its slot. Near members commit sooner.
 const SLOT_TIME_MAX: Duration = Duration::from_millis(8);
+/// Further slots while an entry takes longer than that, so that a command rarely waits for one.
+const EXTRA_SLOTS: usize = 3;
 /// The commands of all entries in progress. Further ones wait in the queue, which is limited, too.
 const COMMANDS_IN_PROGRESS_MAX: usize = 2 * BATCH_COMMANDS_MAX;
 /// After so long the outcome of an entry is reported as unknown. Longer than an election.
@@ -52,11 +56,16 @@ impl<R: ServiceRt> Batcher<R> {
 
     pub(super) async fn run(mut self, stopped: CancellationToken) {
         let slots = Arc::new(Semaphore::new(SLOTS));
+        let extra_slots = Arc::new(Semaphore::new(EXTRA_SLOTS));
+        let late_entries = Arc::new(AtomicUsize::new(0));
         let in_progress = Arc::new(Semaphore::new(COMMANDS_IN_PROGRESS_MAX));
         let mut next = NextEntry::default();
         loop {
             let filling = async {
-                let slot = slots.clone().acquire_owned().await.ok()?;
+                let slot = match extra_slots.clone().try_acquire_owned() {
+                    Ok(extra) if late_entries.load(Relaxed) > 0 => extra,
+                    _ => slots.clone().acquire_owned().await.ok()?,
+                };
                 // Room for a full entry, of which this one keeps what it needs.
                 let mut room =
                     in_progress.clone().acquire_many_owned(BATCH_COMMANDS_MAX as u32).await.ok()?;
@@ -70,15 +79,19 @@ impl<R: ServiceRt> Batcher<R> {
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
             let submitted = self.submit(commands).await;
             let (consensus, faults) = (self.consensus.clone(), self.faults.clone());
+            let late_entries = late_entries.clone();
             let finish = async move {
                 let mut committing = pin!(async { consensus.outcome(submitted?).await });
                 let early = R::timeout(SLOT_TIME_MAX, &mut committing).await;
                 drop(slot);
                 let outcome = match early {
                     Ok(outcome) => outcome,
-                    Err(_) => R::timeout(consensus.timing.scale(COMMIT_DEADLINE), committing)
-                        .await
-                        .unwrap_or_else(|_| Err(Reason::OutcomeUnknown.into())),
+                    Err(_) => {
+                        late_entries.fetch_add(1, Relaxed);
+                        let late = R::timeout(consensus.timing.scale(COMMIT_DEADLINE), committing).await;
+                        late_entries.fetch_sub(1, Relaxed);
+                        late.unwrap_or_else(|_| Err(Reason::OutcomeUnknown.into()))
+                    }
                 };
                 drop((room, acquires));
                 answer(after_commit::<R>(&faults, outcome).await, answers);
