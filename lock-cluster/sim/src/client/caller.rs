@@ -1,12 +1,14 @@
 //! A client's requests to the cluster. The real rules decide which node is asked, and when.
+//!
+//! As in the real client, a try stays open when the next node is asked, and its late answer counts.
 
 use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select_all};
 use lock_api::{Answer, Call, Problem};
-use lock_client::rules::{Nodes, Route};
+use lock_client::rules::{NodeUrl, Nodes, Route};
 use openraft::AsyncRuntime;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -14,6 +16,16 @@ use rand::{RngExt, SeedableRng};
 use crate::cluster::Member;
 use crate::network::{Endpoint, Kind, Network};
 use crate::runtime::{SimRt, local_time};
+
+/// How long a call waits for an overdue try before it asks the other nodes once more.
+const OVERDUE_WAIT: Duration = Duration::from_millis(250);
+
+/// A request without a reply yet.
+struct Try<'a, T> {
+    node: NodeUrl,
+    sent_at: Duration,
+    reply: BoxFuture<'a, Result<T, Problem>>,
+}
 
 /// The connection of one client to all nodes.
 pub(crate) struct Caller {
@@ -38,8 +50,7 @@ impl Caller {
         Self { network, me, inner: Mutex::new((Nodes::new(urls), SmallRng::seed_from_u64(seed))) }
     }
 
-    /// Makes a call, repeated until there is an answer or `give_up` returns true. One node may take `time` to answer,
-    /// and what the distance and the disks add.
+    /// Makes a call, repeated until there is an answer or `give_up` returns true. After `time`, the next node is asked.
     pub(crate) async fn call(
         &self,
         call: &Call,
@@ -70,16 +81,30 @@ impl Caller {
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
     ) -> Option<Answered<T>> {
         let mut route = Route::default();
+        let mut tries: Vec<Try<'_, T>> = Vec::new();
+        // A try whose message was lost ends with its connection, which the client closes at some time.
+        let open_max = 2 * time + self.network.request_delay();
         while !give_up() {
             let node = {
                 let mut inner = self.inner();
                 let (nodes, rng) = &mut *inner;
                 route.node(nodes, rng)
             };
-            let sent_at = local_time();
-            let id = crate::world::node_id(&node);
-            let reply = self.network.call((self.me, id), kind, serve.clone());
-            let reply = SimRt::timeout(time + self.network.request_delay(), reply).await.ok();
+            tries.retain(|open| local_time() - open.sent_at < open_max);
+            let is_open = tries.iter().any(|open| open.node == node);
+            if !is_open {
+                let reply = self.network.call((self.me, crate::world::node_id(&node)), kind, serve.clone());
+                tries.push(Try { node: node.clone(), sent_at: local_time(), reply: Box::pin(reply) });
+            }
+            let replies = select_all(Vec::from_iter(tries.iter_mut().map(|open| &mut open.reply)));
+            let replied = SimRt::timeout(if is_open { OVERDUE_WAIT } else { time }, replies).await;
+            let (node, sent_at, reply) = match replied.map(|(reply, at, _)| (reply, at)) {
+                Ok((reply, at)) => {
+                    let Try { node, sent_at, .. } = tries.remove(at);
+                    (node, sent_at, Some(reply))
+                }
+                Err(_) => (node, Duration::ZERO, None),
+            };
             let pause = {
                 let mut inner = self.inner();
                 let (nodes, rng) = &mut *inner;
