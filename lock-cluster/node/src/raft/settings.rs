@@ -18,9 +18,9 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         // and differ only because the library demands it.
         enable_tick: false,
         enable_elect: false,
-        // How long the answer to a heartbeat counts.
+        // How long a leader that was removed waits for its successor.
         heartbeat_interval: timeout_ms - 2,
-        // How long the answer to a request for a vote counts.
+        // How long a successor waits for the last entries of a leader that hands over.
         election_timeout_min: timeout_ms - 1,
         // How long after a heartbeat its leader accepts commands, and its follower refuses to vote.
         election_timeout_max: timeout_ms,
@@ -54,7 +54,7 @@ mod tests {
     fn an_answer_may_take_a_round_trip_and_two_writes() {
         for ms in [300, 1_000, 2_000] {
             let settings = settings(SNAPSHOT_EVERY, format!("{ms}ms").parse().unwrap());
-            assert!(settings.heartbeat_interval.min(settings.election_timeout_min) > 3 * ms);
+            assert!(settings.election_timeout_max > 3 * ms);
         }
     }
 }

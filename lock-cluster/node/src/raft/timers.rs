@@ -1,9 +1,11 @@
 //! Decides when a leader sends a heartbeat, and when a follower asks for votes.
 //!
-//! The library has timers for both, but it also uses their intervals as deadlines: with a heartbeat
-//! every 100 ms, it would ignore each answer that takes longer. So its timers are off, and its
-//! settings are only deadlines (`settings.rs`). The library still decides each vote. Raft is safe
-//! whenever these timers fire; they only determine how soon there is a leader (decision 0020).
+//! The library has timers for both, but they are off. With a timeout that suits distant members,
+//! its followers would wait for that timeout and then for a second, random one. And its leader
+//! would either never pause its heartbeats, or do so after one late answer.
+//!
+//! The library still decides each vote. Raft is safe whenever these timers fire; they only determine
+//! how soon there is a leader (decision 0020).
 
 use std::convert::Infallible;
 use std::sync::atomic::Ordering;

@@ -65,7 +65,7 @@ impl Peer {
         }
     }
 
-    /// The library waits for a vote as long as the election lasts.
+    /// The answer counts for as long as the election lasts.
     async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
         match self.call(call).await.inspect_err(|error| self.report(error)).map_err(unreachable)?.answer {
             Answer::Vote(response) => Ok(response),
