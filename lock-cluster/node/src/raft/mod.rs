@@ -45,4 +45,5 @@ pub use ids::{ClusterId, DiskId};
 pub use peer::pace;
 pub(crate) use settings::SNAPSHOT_EVERY;
 pub use state_machine::StateMachine;
+pub use timers::without_lease;
 pub use types::{Batch, Cfg, PeerNode};

@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use openraft::async_runtime::{Instant as _, WatchReceiver as _};
 use openraft::errors::Fatal;
+use openraft::raft::{AppendError, AppendResult};
 use rand::RngExt as _;
+use tokio::sync::oneshot;
 
 use super::consensus::Consensus;
 use super::types::{Cfg, Vote};
@@ -76,7 +78,10 @@ impl<R: ServiceRt> Timers<R> {
     async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
         let Consensus { raft, timing, .. } = &self.consensus;
         self.unanswered = Duration::ZERO;
-        let seen = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
+        // `with_raft_state` would log an error if the timers end while it waits.
+        let (read, seen) = oneshot::channel();
+        raft.external_request(|state| _ = read.send((*state.vote_ref(), state.vote_last_modified()))).await?;
+        let seen = seen.await.map_err(|_| Fatal::Stopped)?;
         if self.seen != Some(seen) {
             self.election_at = self.next_election(seen);
             self.seen = Some(seen);
@@ -130,6 +135,18 @@ impl<R: ServiceRt> Consensus<R> {
     fn is_leader(&self) -> bool {
         self.raft.metrics().borrow_watched().state.is_leader()
     }
+}
+
+/// Keeps a follower's report of a newer leader from counting as a heartbeat of that leader.
+///
+/// The old leader steps down all the same. But if the newer one has failed meanwhile, it can vote at
+/// once, instead of waiting for another election timeout.
+#[doc(hidden)] // Public only for the simulation.
+pub fn without_lease<R: ServiceRt>(mut answer: AppendResult<Cfg<R>>) -> AppendResult<Cfg<R>> {
+    if let Err(AppendError::HigherVote(vote)) = &mut answer {
+        vote.committed = false;
+    }
+    answer
 }
 
 /// Returns how many voters have their turn before `me`. The order begins after the leader's id.

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::Stream;
-use lock_node::raft::Cfg;
 use lock_node::raft::pace::RECONNECT_PAUSE;
 use lock_node::raft::types::{PeerNode, Snapshot, Vote};
+use lock_node::raft::{Cfg, without_lease};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -146,7 +146,7 @@ impl RaftNetworkV2<C> for Link {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.append_entries(rpc).await })
         };
-        self.call("append", SINGLE_REQUEST_DEADLINE, serve).await
+        self.call("append", SINGLE_REQUEST_DEADLINE, serve).await.map(without_lease)
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use lock_node::ServiceRt as _;
 use lock_node::raft::pace::{STALL_DEADLINE, WINDOW};
-use lock_node::raft::{Cfg, CommitHold};
+use lock_node::raft::{Cfg, CommitHold, without_lease};
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AnyError, AsyncRuntime};
@@ -103,7 +103,7 @@ where
                         Err(_) if self.outstanding == 0 => *self.idle = Some(connection),
                         Err(_) => {}
                     }
-                    return Some(Ok(answer));
+                    return Some(Ok(without_lease(answer)));
                 }
                 Progress::Request(None) => {
                     self.input = None;

@@ -18,6 +18,7 @@ use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::super::commit_hold::CommitHold;
+use super::super::timers::without_lease;
 use super::channel::Channel;
 use super::failure::{broken, late, unreachable};
 use super::messages::{Appended, C};
@@ -111,7 +112,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
                         Ok(Err(_)) if !self.is_waiting(&channel) => *self.idle = Some(channel),
                         _ => {}
                     }
-                    return Some(answer.map_err(broken));
+                    return Some(answer.map(without_lease).map_err(broken));
                 }
                 Ok(Step::Answer(_)) => Err(broken(io::ErrorKind::ConnectionAborted.into())),
                 Ok(Step::Wrote) => Ok(()),
