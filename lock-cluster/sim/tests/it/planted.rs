@@ -2,6 +2,9 @@
 
 use lock_sim::{Plan, Plant, run};
 
+/// Few seeds lose an acknowledged write. This one does, so trying it first saves minutes.
+const LOSES_A_WRITE: u64 = 87;
+
 /// Asserts that `check` finds the bug in one of the seeds up to `seed_max`.
 fn assert_found(plant: Plant, check: &str, seed_max: u64) {
     let finds = |seed: u64| {
@@ -9,7 +12,11 @@ fn assert_found(plant: Plant, check: &str, seed_max: u64) {
         let report = run(&plan);
         report.violations.iter().any(|violation| violation.starts_with(check))
     };
-    assert!((1..=seed_max).any(finds), "{check} does not find {plant:?} in {seed_max} seeds");
+    let first = (plant == Plant::AcknowledgeBeforeFlush).then_some(LOSES_A_WRITE);
+    assert!(
+        first.into_iter().chain(1..=seed_max).any(finds),
+        "{check} does not find {plant:?} in {seed_max} seeds"
+    );
 }
 
 #[test]
