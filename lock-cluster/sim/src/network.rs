@@ -117,6 +117,11 @@ impl Network {
         self.inner().cut.contains(&(from, to))
     }
 
+    /// Changes the lasting round trip between two endpoints.
+    pub(crate) fn set_round_trip(&self, one: Endpoint, other: Endpoint, round_trip: Duration) {
+        self.inner().site.round_trips.insert((one.min(other), one.max(other)), round_trip);
+    }
+
     /// Returns the weather before.
     pub(crate) fn set_weather(&self, weather: Weather) -> Weather {
         std::mem::replace(&mut self.inner().weather, weather)

@@ -37,15 +37,13 @@ pub(super) struct Timers<R: ServiceRt> {
     seen: Option<(Vote, Option<R::Instant>)>,
     /// When to ask for votes, unless `seen` changes.
     election_at: R::Instant,
-    /// When the last heartbeat that a majority has answered was sent.
-    answered: Option<R::Instant>,
-    /// The sum of the intervals since then. It does not grow while this process is paused.
+    /// For how long no majority has answered this leader in time. A pause of this process does not count.
     unanswered: Duration,
 }
 
 impl<R: ServiceRt> Timers<R> {
     pub(super) fn new(consensus: Consensus<R>) -> Self {
-        Self { consensus, seen: None, election_at: R::now(), answered: None, unanswered: Duration::ZERO }
+        Self { consensus, seen: None, election_at: R::now(), unanswered: Duration::ZERO }
     }
 
     /// Runs until the library has stopped.
@@ -59,15 +57,18 @@ impl<R: ServiceRt> Timers<R> {
         }
     }
 
-    /// Sends a heartbeat. Returns the pause until the next step.
+    /// Sends a heartbeat. `answered` is the time at which the last one that a majority has answered
+    /// was sent. Returns the pause until the next step.
     async fn lead(&mut self, answered: Option<R::Instant>) -> Result<Duration, Fatal<Cfg<R>>> {
         let timeout = self.consensus.timing.election_timeout();
-        self.unanswered += HEARTBEAT;
-        if answered != self.answered || self.unanswered >= timeout * (SENDING_TIMEOUTS + SILENT_TIMEOUTS) {
-            (self.answered, self.unanswered) = (answered, Duration::ZERO);
-        }
-        // A leader that can send but not receive grants nothing. Its followers replace it only if
-        // it is silent for a while.
+        self.unanswered = match answered.map(R::since) {
+            Some(age) if age < timeout => age,
+            _ if self.unanswered >= timeout * (SENDING_TIMEOUTS + SILENT_TIMEOUTS) => Duration::ZERO,
+            _ => self.unanswered + HEARTBEAT,
+        };
+        // A leader whose answers are lost, or take longer than the timeout, grants nothing. Its
+        // followers replace it only if it is silent for a while. Its entries need no such rule: it
+        // accepts no new ones, and repeats old ones only over a new connection.
         if self.unanswered < timeout * SENDING_TIMEOUTS || !self.consensus.has_other_voters() {
             self.consensus.raft.trigger().heartbeat().await?;
         }

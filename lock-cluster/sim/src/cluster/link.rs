@@ -1,7 +1,8 @@
 //! The consensus library's connections to other nodes, on the simulated network.
 //!
 //! Log entries are sent either over a stream, as between real nodes, or (in a third of the runs) as single requests. Those can
-//! be late, repeated or out of order. That never happens with TCP, but the protocol must not depend on it.
+//! be late, repeated or out of order. That never happens within a TCP connection, but safety must not depend on it. In
+//! both cases, a request without an answer ends its connection, so the next one needs another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,12 +55,23 @@ impl RaftNetworkFactory<C> for Links {
 /// A connection to one node.
 pub(super) struct Link {
     spares: Spares,
-    /// The connection of the last stream, if all its requests were answered.
+    /// The last connection for entries, if all its requests were answered.
     idle: Option<Connection>,
     has_loopback_deadlines: bool,
 }
 
 impl Link {
+    async fn append_connection(&mut self) -> Result<Connection, RPCError<C>> {
+        if self.idle.is_none() {
+            self.idle = self.spares.take(Purpose::Append).await;
+        }
+        let Some(connection) = self.idle.take() else {
+            SimRt::sleep(RECONNECT_PAUSE).await;
+            return Err(unreachable("no connection"));
+        };
+        Ok(connection)
+    }
+
     /// Makes a call that needs a connection first.
     async fn connected<T>(
         &self,
@@ -115,13 +127,7 @@ impl RaftNetworkV2<C> for Link {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            if self.idle.is_none() {
-                self.idle = self.spares.take(Purpose::Append).await;
-            }
-            let Some(connection) = self.idle.take() else {
-                SimRt::sleep(RECONNECT_PAUSE).await;
-                return Err(unreachable("no connection"));
-            };
+            let connection = self.append_connection().await?;
             // Only the stream of a heartbeat knows its length.
             let is_hurried = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
             let Spares { network, way, .. } = &self.spares;
@@ -146,7 +152,10 @@ impl RaftNetworkV2<C> for Link {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.append_entries(rpc).await })
         };
-        self.call("append", SINGLE_REQUEST_DEADLINE, serve).await.map(without_lease)
+        let connection = self.append_connection().await?;
+        let answer = self.call("append", SINGLE_REQUEST_DEADLINE, serve).await?;
+        self.idle = Some(connection);
+        Ok(without_lease(answer))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {

@@ -18,6 +18,8 @@ pub enum Loss {
     Stop,
     /// It still sends, but receives nothing.
     Deaf,
+    /// Its round trip to both others rises to this time.
+    Far(Duration),
 }
 
 /// The result of the scenario. A time is `None` if nothing was committed.
@@ -74,6 +76,11 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 world.crash(id).await;
             }
             Loss::Deaf => world.ids().for_each(|other| world.network.cut(other, id)),
+            Loss::Far(round_trip) => {
+                world.ids().for_each(|other| world.network.set_round_trip(other, id, round_trip));
+                // Until then, the leader can still accept commands.
+                SimRt::sleep(Duration::from_secs(1)).await;
+            }
         }
         let failover = world.next_commit().await.map(|_| world.elapsed() - lost_at);
         Distance { idle, busy: times.get(100).copied(), had_election, failover }

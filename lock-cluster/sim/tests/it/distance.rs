@@ -57,3 +57,9 @@ fn a_leader_that_stops_gives_a_slow_disk_time() {
 fn a_leader_that_sends_but_receives_nothing_is_replaced() {
     assert_works([2; 3], FAST, Loss::Deaf, 6_000);
 }
+
+/// Its heartbeats still come often enough for the followers, but each answer is too old to rely on.
+#[test]
+fn a_leader_whose_answers_are_all_too_late_is_replaced() {
+    assert_works([2; 3], FAST, Loss::Far(Duration::from_millis(1_020)), 6_000);
+}
