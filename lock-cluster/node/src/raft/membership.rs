@@ -127,7 +127,9 @@ impl<R: ServiceRt> Consensus<R> {
                 return Err(Reason::NoLeader.into());
             }
             let Some(change) = decide(&view)? else {
-                return Ok(());
+                // The log already has the wanted members. But a new leader can undo an entry
+                // that is not committed.
+                return if view.is_committed() { Ok(()) } else { Err(view.pending()) };
             };
             match self.raft.change_membership(change, false).await {
                 Ok(changed) => {
@@ -247,11 +249,14 @@ impl<R: ServiceRt> View<R> {
         membership.get_joint_config().last().cloned().unwrap_or_default()
     }
 
+    /// Whether the newest entry about the members is committed.
+    fn is_committed(&self) -> bool {
+        self.metrics.membership_config.log_id() == self.metrics.committed_membership_config.log_id()
+    }
+
     /// Whether only the first of the two entries of a change is written, and it is committed.
     fn is_half_way(&self) -> bool {
-        let newest = &self.metrics.membership_config;
-        newest.membership().get_joint_config().len() > 1
-            && newest.log_id() == self.metrics.committed_membership_config.log_id()
+        self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
     }
 
     fn entries_behind(&self, id: u64) -> u64 {
