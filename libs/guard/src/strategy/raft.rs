@@ -34,6 +34,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(4);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// A slow cluster gets this many of its measured answer times, if that is longer than the limits above.
 const ANSWER_TIMES: u32 = 3;
+/// For how long the result of a slow check can answer later ones: two intervals of Compose's health check.
+const SLOW_RESULT_VALID: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -185,22 +187,31 @@ impl Cluster {
 /// The readiness checks of a cluster that may need longer than [`CHECK_WITHIN`] for an answer.
 #[derive(Debug, Default)]
 struct SlowChecks {
-    last_error: Arc<Mutex<Option<LockError>>>,
+    last: Arc<Mutex<Option<EndedCheck>>>,
+}
+
+#[derive(Debug)]
+struct EndedCheck {
+    at: tokio::time::Instant,
+    result: Result<(), LockError>,
 }
 
 impl SlowChecks {
-    /// Runs `check` to its end in the background. If it is late, returns the result of an earlier check.
+    /// Runs `check` to its end in the background. If it is late, returns the result of a recent check.
     async fn run(
         &self,
         check: impl Future<Output = Result<(), LockError>> + Send + 'static,
     ) -> Result<(), LockError> {
-        let last_error = self.last_error.clone();
+        let last = self.last.clone();
         let task = tokio::spawn(async move {
             let result = check.await;
-            *last_error.lock() = result.err();
+            *last.lock() = Some(EndedCheck { at: tokio::time::Instant::now(), result });
         });
         _ = timeout(CHECK_WITHIN, task).await;
-        self.last_error.lock().clone().map_or(Ok(()), Err)
+        match &*self.last.lock() {
+            Some(last) if last.at.elapsed() < SLOW_RESULT_VALID => last.result.clone(),
+            _ => Err(LockError::Unavailable { detail: "the check is still in progress".to_owned() }),
+        }
     }
 }
 
@@ -220,14 +231,17 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_late_result_of_a_check_answers_the_next_one() {
+    async fn a_late_check_passes_only_if_a_recent_one_has_passed() {
         let checks = SlowChecks::default();
         let late = async |result| {
             sleep(CHECK_WITHIN * 3 / 2).await;
             result
         };
-        assert_eq!(checks.run(late(Err(LockError::SessionLost))).await, Ok(()));
+        let is_unknown = |result| matches!(result, Err(LockError::Unavailable { .. }));
+        assert!(is_unknown(checks.run(late(Err(LockError::SessionLost))).await));
         assert_eq!(checks.run(late(Ok(()))).await, Err(LockError::SessionLost));
         assert_eq!(checks.run(late(Ok(()))).await, Ok(()));
+        sleep(SLOW_RESULT_VALID).await;
+        assert!(is_unknown(checks.run(late(Ok(()))).await));
     }
 }
