@@ -11,6 +11,8 @@ use std::time::Duration;
 const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(300);
 /// With more, an election would take longer than clients wait.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
+/// The default, and a margin for the time in the members.
+const ROUND_TRIP_SLOW: Duration = Duration::from_millis(350);
 /// Enough for a round trip and two writes to the disk: one in progress, and that of the request.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -63,6 +65,11 @@ impl Timing {
     /// Adapts a deadline that suits the default to this setting.
     pub(crate) fn scale(self, deadline: Duration) -> Duration {
         deadline.mul_f64(self.max_round_trip.div_duration_f64(ROUND_TRIP_DEFAULT))
+    }
+
+    /// Returns the round trip above which a member is reported as slow, and is not made a voter.
+    pub(crate) fn slow_round_trip(self) -> Duration {
+        self.scale(ROUND_TRIP_SLOW)
     }
 
     /// Returns how long a member waits for a silent leader, and for a vote.

@@ -129,6 +129,54 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     .await;
 }
 
+/// Adds a learner, slows it down with a fault, and returns why it does not become a voter.
+async fn refusal_of_a_slow_learner(point: &str, effect: &str) -> String {
+    let mut cluster = Cluster::start(1).await;
+    let learner = cluster.add_learner().await;
+    cluster.in_step().await;
+    // A round trip is delayed at the member that asks.
+    let faults = cluster.node(if point == "raft.append" { learner } else { 0 }).faults().switches();
+    faults.arm(point, always(effect)).unwrap();
+    let leader = cluster.service(0);
+    eventually(SOON, "the round trip", async || {
+        let measured = *leader.round_trips().get(&2)?;
+        (point == "raft.append" || measured > Duration::from_millis(500)).then_some(())
+    })
+    .await;
+    let problem = leader.promote(2).await.expect_err("it is too slow");
+    assert_eq!(problem.reason, Reason::MembershipRefused, "{problem}");
+
+    faults.set(point, None).unwrap();
+    leader.promote(2).await.expect("it is fast again");
+    problem.detail
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_is_too_far_away_or_has_too_slow_a_disk_does_not_become_a_voter() {
+    let (far, slow_disk) = tokio::join!(
+        refusal_of_a_slow_learner("raft.round-trip", "delay=600ms"),
+        refusal_of_a_slow_learner("raft.append", "delay=1200ms"),
+    );
+    assert!(far.contains("a round trip to it took") && far.contains("--max-round-trip"), "{far}");
+    assert!(
+        slow_disk.contains("ms to store an entry") && slow_disk.contains("--max-round-trip"),
+        "{slow_disk}"
+    );
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_majority_says_that_a_removal_needs_one() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.stop(one).await;
+    cluster.stop(other).await;
+    let problem = cluster.service(leader).remove_member(one as u64 + 1).await.unwrap_err();
+    assert!(problem.detail.contains("no majority of the voters answers in time"), "{problem}");
+}
+
 /// Gives a member new ports, from its next start.
 fn move_away(cluster: &mut Cluster, at: usize) {
     let ports = free_ports(2);

@@ -6,8 +6,8 @@
 //!
 //! * **One change at a time.** What to change is decided while a lock is held, and given to the library as a difference. So
 //!   two administrators who each add a member do not undo each other's work.
-//! * **No change that would stop the cluster.** A member becomes a voter only when it has nearly all of the log and its disk
-//!   is recorded. A voter is removed only when a majority of the others has answered since the request.
+//! * **No change that would stop the cluster.** A voter is removed only when a majority of the others has answered since the
+//!   request. `promotion.rs` decides when a member may become a voter.
 //! * **A change that has to wait says for which members.** A voter can still fail right after that check.
 //! * **A change that was begun is completed.** When a leader dies between the two entries, the next one writes the second
 //!   ([`Consensus::finish_change`]).
@@ -27,11 +27,7 @@ use crate::runtime::ServiceRt;
 
 /// How long a change may take.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
-/// How long a new voter may take to receive the log.
-const CATCH_UP_DEADLINE: Duration = Duration::from_secs(15);
-const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How many entries a new voter may lack: a busy leader has hundreds on their way to a distant member.
-const ENTRIES_BEHIND_MAX: u64 = 1_000;
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// How long the library may take to report a change that it has made.
 const REPORT_DEADLINE: Duration = Duration::from_secs(1);
 /// A member that has not answered the leader for so long does not count.
@@ -39,7 +35,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_millis(1_200);
 /// How long the other voters may take to answer before one is removed. Heartbeats ask ten times a second.
 const OTHERS_DEADLINE: Duration = Duration::from_secs(3);
 
-type Change = ChangeMembers<u64, PeerNode>;
+pub(super) type Change = ChangeMembers<u64, PeerNode>;
 
 impl<R: ServiceRt> Consensus<R> {
     /// Adds a member that receives the log without voting. An existing member stays what it is.
@@ -56,16 +52,6 @@ impl<R: ServiceRt> Consensus<R> {
                 "{} is a member already, at {} and {}",
                 member.id, known.peer_addr, known.client_url
             ))),
-        })
-        .await
-    }
-
-    /// Makes a member a voter, once it has received the log.
-    pub(crate) async fn promote(&self, id: u64) -> Result<(), Problem> {
-        self.wait_until_caught_up(id).await?;
-        self.change(|view| match view.voters().contains(&id) {
-            true => Ok(None),
-            false => Ok(Some(Change::AddVoterIds([id].into()))),
         })
         .await
     }
@@ -179,45 +165,21 @@ impl<R: ServiceRt> Consensus<R> {
                 return Ok(());
             }
             match view.check_majority_answers(&others, R::since(began)) {
-                Err(refused) if R::since(began) > self.timing.scale(OTHERS_DEADLINE) => return Err(refused),
-                Err(_) => R::sleep(CHECK_EVERY).await,
+                Err(_) if R::since(began) <= self.timing.scale(OTHERS_DEADLINE) => {
+                    R::sleep(CHECK_EVERY).await
+                }
+                // Such a leader pauses its heartbeats, so it does not know which members run.
+                Err(_) if self.is_out_of_touch() => {
+                    let why = "no majority of the voters answers in time, and a change of members needs one";
+                    return Err(refused(format!("{why}. Start the voters that are down")));
+                }
+                Err(refused) => return Err(refused),
                 Ok(()) => return Ok(()),
             }
         }
     }
 
-    /// Waits until a member has nearly all of the log and its disk is recorded: a voter without that record could lose its
-    /// disk unnoticed. Not under the lock, because recording the disk is a change, too.
-    async fn wait_until_caught_up(&self, id: u64) -> Result<(), Problem> {
-        let began = R::now();
-        loop {
-            self.leading()?;
-            let view = self.view();
-            if !view.is_member(id) {
-                return Err(refused(format!("{id} is not a member: add it first")));
-            }
-            if view.voters().contains(&id) {
-                return Ok(());
-            }
-            let behind = view.entries_behind(id);
-            let missing = if !view.answers(id, R::since(began)) {
-                "it does not answer the leader (if it is running and refuses, the leader's log says why)"
-                    .to_owned()
-            } else if behind > ENTRIES_BEHIND_MAX {
-                format!("it is {behind} entries behind")
-            } else if !view.has_recorded_disk(id) {
-                "its disk is not recorded yet".to_owned()
-            } else {
-                return Ok(());
-            };
-            if R::since(began) > CATCH_UP_DEADLINE {
-                return Err(refused(format!("{id} cannot vote yet: {missing}")));
-            }
-            R::sleep(CHECK_EVERY).await;
-        }
-    }
-
-    fn view(&self) -> View<R> {
+    pub(super) fn view(&self) -> View<R> {
         View {
             id: self.id,
             answers_within: self.timing.scale(ANSWERS_WITHIN),
@@ -234,17 +196,12 @@ pub(super) struct View<R: ServiceRt> {
 }
 
 impl<R: ServiceRt> View<R> {
-    fn is_member(&self, id: u64) -> bool {
+    pub(super) fn is_member(&self, id: u64) -> bool {
         self.metrics.membership_config.membership().get_node(&id).is_some()
     }
 
-    fn has_recorded_disk(&self, id: u64) -> bool {
-        let membership = self.metrics.membership_config.membership();
-        membership.get_node(&id).is_some_and(|node| node.disk.is_some())
-    }
-
     /// The voters; during a change, those after it.
-    fn voters(&self) -> BTreeSet<u64> {
+    pub(super) fn voters(&self) -> BTreeSet<u64> {
         let membership = self.metrics.membership_config.membership();
         membership.get_joint_config().last().cloned().unwrap_or_default()
     }
@@ -259,15 +216,8 @@ impl<R: ServiceRt> View<R> {
         self.metrics.membership_config.membership().get_joint_config().len() > 1 && self.is_committed()
     }
 
-    fn entries_behind(&self, id: u64) -> u64 {
-        let entries = |last: Option<u64>| last.map_or(0, |index| index + 1);
-        let replication = self.metrics.replication.as_ref();
-        let matched = replication.and_then(|all| all.get(&id)?.as_ref().map(|position| position.index));
-        entries(self.metrics.last_log_index).saturating_sub(entries(matched))
-    }
-
     /// Whether a member has answered the leader within this time.
-    fn answers(&self, id: u64, within: Duration) -> bool {
+    pub(super) fn answers(&self, id: u64, within: Duration) -> bool {
         let answered = self.metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
         id == self.id || answered.is_some_and(|answered| R::since(**answered) < within)
     }
@@ -296,6 +246,6 @@ impl<R: ServiceRt> View<R> {
     }
 }
 
-fn refused(why: String) -> Problem {
+pub(super) fn refused(why: String) -> Problem {
     Problem::new(Reason::MembershipRefused, why)
 }

@@ -12,9 +12,9 @@
 //! | settings | `settings` |
 //! | the times of heartbeats and elections | `timers` |
 //!
-//! `consensus` is the handle that the service uses. `membership` changes the members, `members` and `identity` make sure
-//! that a member keeps its disk and its cluster, and `status` and `tail` report. `hand_over` finds a successor for a
-//! leader that stops.
+//! `consensus` is the handle that the service uses. `membership` and `promotion` change the members, `members` and
+//! `identity` make sure that a member keeps its disk and its cluster, and `status` and `tail` report. `hand_over` finds a
+//! successor for a leader that stops.
 
 mod commit_hold;
 mod consensus;
@@ -29,6 +29,7 @@ pub mod log;
 mod members;
 mod membership;
 pub(crate) mod peer;
+mod promotion;
 mod settings;
 pub mod snapshot;
 mod state_machine;

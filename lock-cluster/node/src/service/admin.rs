@@ -62,9 +62,10 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.add_learner(&member).await
     }
 
-    /// Makes a member a voter, once it has received the log.
+    /// Makes a member a voter, once it has received the log. Refuses one that is too slow.
     pub async fn promote(&self, id: u64) -> Result<(), Problem> {
-        self.inner.consensus.promote(id).await
+        let write = || drop(self.inner.queue.ask_from_reserve(Command::Expire));
+        self.inner.consensus.promote(id, write).await
     }
 
     /// Removes a member. A leader may remove itself: it hands over when that is committed.

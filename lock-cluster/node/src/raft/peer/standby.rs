@@ -23,8 +23,6 @@ use crate::timing::advice;
 
 /// How often the list of members is read.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
-/// A round trip above this is reported: the setting, and a margin for the time in the members.
-const ROUND_TRIP_SLOW: Duration = Duration::from_millis(350);
 /// One slow answer is usual on a busy machine, and so is not reported.
 const SLOW_IN_A_ROW: u32 = 3;
 
@@ -52,7 +50,7 @@ pub(crate) async fn stand_by(network: PeerNetwork, consensus: Consensus<Tokio>) 
 }
 
 async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
-    let mut slowness = Slowness::new(peer.network.timing.scale(ROUND_TRIP_SLOW), SLOW_IN_A_ROW);
+    let mut slowness = Slowness::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
     let mut is_silent = false;
     loop {
         let ((), answered) = join(open_spares(&peer), peer.ask_status(None)).await;
