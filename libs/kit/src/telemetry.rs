@@ -10,9 +10,11 @@ use tracing_subscriber::{
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
 
 /// What a service logs without `RUST_LOG`. openraft warns thirty times per second that a member is down; the lock node
-/// logs that once, so openraft's own messages are left out. At `info`, raft_log writes a line for each flush.
+/// logs that once, so openraft's own messages are left out. So are those about refused and abandoned requests, whose callers
+/// get an answer. At `info`, raft_log writes a line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
-    openraft::engine::handler::replication_handler=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
+    openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
+    openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn";
 /// What a program logs that people run on a terminal. goose warns of each request without a response; the reports of the
 /// load test count these.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose::goose=error";

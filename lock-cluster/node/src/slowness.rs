@@ -2,19 +2,18 @@
 //!
 //! The operator needs the time to choose a setting. So a time that has doubled is reported again.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::timing::{Timing, advice};
+use crate::timing::{SETTING, Timing, advice};
 
 /// After so many measurements in time, the next slow one is reported again.
 const IN_TIME_IN_A_ROW: u32 = 30;
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(1);
-/// A write may wait for the one before it, so this is twice the setting, and a margin.
-const WRITE_SLOW: Duration = Duration::from_millis(750);
+/// The setting, and a wide margin, because a single slow write is reported.
+const WRITE_SLOW: Duration = Duration::from_millis(500);
 /// A member whose write has waited for so long is not ready.
 const WRITE_STALLED: Duration = Duration::from_secs(3);
 
@@ -53,58 +52,61 @@ impl Slowness {
     }
 }
 
-/// Measures how long the log's writes wait for the disk. Clones share the measurements.
+/// Measures the log's writes to the disk, of which one runs at a time. Clones share the measurements.
 #[derive(Clone, Default)]
 pub(crate) struct DiskWatch(Arc<Mutex<Writes>>);
 
 #[derive(Default)]
 struct Writes {
-    /// When each write in progress began. They end in this order.
-    begun: VecDeque<Instant>,
+    /// When the write in progress began.
+    begun: Option<Instant>,
     /// The longest one that has ended since the last check.
     longest: Option<Duration>,
 }
 
 impl DiskWatch {
     pub(crate) fn begin_write(&self) {
-        self.writes().begun.push_back(Instant::now());
+        self.writes().begun = Some(Instant::now());
     }
 
     pub(crate) fn end_write(&self) {
         let mut writes = self.writes();
-        let took = writes.begun.pop_front().map(|begun| begun.elapsed());
+        let took = writes.begun.take().map(|begun| begun.elapsed());
         writes.longest = writes.longest.max(took);
-    }
-
-    /// Returns for how long the oldest write in progress has waited.
-    fn waiting(&self) -> Option<Duration> {
-        self.writes().begun.front().map(Instant::elapsed)
     }
 
     /// Fails while the disk has stalled.
     pub(crate) fn check(&self, timing: Timing) -> Result<(), String> {
-        match self.waiting().filter(|waiting| *waiting > timing.scale(WRITE_STALLED)) {
+        let waiting = self.writes().begun.map(|begun| begun.elapsed());
+        match waiting.filter(|waiting| *waiting > timing.scale(WRITE_STALLED)) {
             Some(waiting) => Err(format!("a write has waited {} ms for the disk", waiting.as_millis())),
             None => Ok(()),
         }
     }
 
-    /// Logs when the disk of the member `id` becomes slow, until it is dropped.
+    /// Logs when the disk of the member `id` becomes slow or stalls, until it is dropped.
     pub(crate) async fn report(self, id: u64, timing: Timing) {
         let mut slowness = Slowness::new(timing.scale(WRITE_SLOW), 1);
+        let mut has_stalled = false;
+        // A clock cannot tell these two causes apart.
+        let or_paused = "or its process was paused";
         loop {
             sleep(DISK_CHECK_EVERY).await;
-            let ended = self.writes().longest.take();
-            // A write that does not end is reported once, and again with its whole time.
-            let waiting = self.waiting().filter(|_| slowness.reported.is_none());
-            let Some(longest) = ended.max(waiting) else { continue };
+            let stall = self.check(timing).err();
+            if let Some(stall) = stall.as_ref().filter(|_| !has_stalled) {
+                tracing::warn!(
+                    "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready until \
+                     that write ends. Check the disk; a higher {SETTING} does not help"
+                );
+            }
+            has_stalled = stall.is_some();
+            let Some(longest) = self.writes().longest.take() else { continue };
             match slowness.note(longest) {
                 Some(Change::Slower) => tracing::warn!(
-                    "the disk of member {id} is slow: a write has waited {} ms{}. The cluster may fail to grant locks. {}",
+                    "the disk of member {id} is slow, {or_paused}: a write took {} ms. The cluster may fail to \
+                     grant locks. {}",
                     longest.as_millis(),
-                    if waiting > ended { " so far" } else { "" },
-                    // The wait may include the write before it.
-                    advice(longest / 2)
+                    advice(longest)
                 ),
                 Some(Change::InTime) => tracing::info!("the disk of member {id} writes in time again"),
                 None => {}
@@ -135,11 +137,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_disk_has_stalled_only_while_its_oldest_write_is_overdue() {
+    async fn a_disk_has_stalled_only_while_its_write_is_overdue() {
         let (disk, timing) = (DiskWatch::default(), Timing::default());
         disk.begin_write();
         sleep(WRITE_STALLED).await;
-        disk.begin_write();
         assert_eq!(disk.check(timing), Ok(()));
         sleep(Duration::from_secs(1)).await;
         assert_eq!(disk.check(timing).unwrap_err(), "a write has waited 4000 ms for the disk");

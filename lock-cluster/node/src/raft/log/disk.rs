@@ -53,16 +53,18 @@ impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
-        let shared = log.clone();
+        let watch = DiskWatch::default();
+        let (shared, watching) = (log.clone(), watch.clone());
         let flushes = GroupFlush::start(Arc::new(move |done| {
-            let on_flush = OnFlush { done, delay: faults.append_delay() };
+            watching.begin_write();
+            let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
             let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);
             // After an error, `done` is dropped. That fails its flushes, which stops the node.
             if let Err(error) = log.flush(true, Some(on_flush)) {
                 tracing::error!(%error, "the log cannot be written");
             }
         }))?;
-        Ok(Self { flushes, log, watch: DiskWatch::default() })
+        Ok(Self { flushes, log, watch })
     }
 
     fn log(&self) -> MutexGuard<'_, RaftLog<DiskTypes>> {
@@ -155,12 +157,7 @@ impl LogDevice for DiskLog {
     }
 
     fn flush(&mut self, done: Flushed) -> io::Result<()> {
-        let watch = self.watch.clone();
-        watch.begin_write();
-        self.flushes.flush(Box::new(move |result| {
-            watch.end_write();
-            done(result);
-        }));
+        self.flushes.flush(done);
         Ok(())
     }
 }
@@ -190,6 +187,7 @@ pub(super) struct OnFlush {
     done: Flushed,
     /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk does.
     delay: Option<Duration>,
+    watch: DiskWatch,
 }
 
 impl Callback for OnFlush {
@@ -197,6 +195,7 @@ impl Callback for OnFlush {
         if let Some(delay) = self.delay {
             std::thread::sleep(delay);
         }
+        self.watch.end_write();
         (self.done)(result);
     }
 }

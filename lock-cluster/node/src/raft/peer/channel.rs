@@ -131,7 +131,7 @@ async fn shake_hands(
         } else {
             stream.read_exact(&mut message).await.map_err(|error| match error.kind() {
                 io::ErrorKind::UnexpectedEof => {
-                    denied("it closed the connection: it may have another secret")
+                    denied("it closed the connection: it has stopped, or it may have another secret")
                 }
                 _ => error,
             })?;

@@ -77,10 +77,22 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     })
     .await;
     let slow_member = format!("member {} answers slowly: a round trip took ", leader + 1);
-    for words in [slow_member, format!("the disk of member {} is slow: a write has waited ", follower + 1)] {
+    for words in [slow_member, format!("the disk of member {} has stalled", follower + 1)] {
         let lines = cluster.until_logged(follower, &words).await;
         assert!(lines.len() == 1 && lines[0].contains("--max-round-trip"), "{lines:#?}");
     }
+}
+
+#[tokio::test]
+async fn the_log_gives_the_time_of_a_slow_write() {
+    let cluster = Cluster::start().await;
+    let follower = (cluster.leader().await + 1) % 3;
+    cluster.arm(follower, "raft.append", "delay=600ms").await;
+    let client = LockClient::connect(cluster.client_config()).await.unwrap();
+    let _grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.unwrap();
+
+    let lines = cluster.until_logged(follower, &format!("the disk of member {} is slow", follower + 1)).await;
+    assert!(lines[0].contains("a write took ") && lines[0].contains("--max-round-trip"), "{lines:#?}");
 }
 
 #[tokio::test]
