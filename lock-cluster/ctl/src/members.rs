@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use kit_output::errln;
 use lock_api::AddMember;
 use lock_client::ClusterClient;
 
@@ -24,7 +25,12 @@ pub(crate) async fn run(
             cluster.promote_member(id).await?;
         }
         MembersCommand::Remove { id } => {
+            let was_member = best_status(cluster).await?.members.iter().any(|member| member.id == id);
             cluster.remove_member(id).await?;
+            // No error, so that a script can repeat the command.
+            if !was_member {
+                errln!("{id} is not a member, so nothing has changed");
+            }
         }
     }
     list(cluster, json).await

@@ -41,6 +41,8 @@ async fn members_are_added_promoted_and_removed() {
     let both = text(&shell.run(&["members"]).await.stdout);
     assert!(both.contains("voter") && both.contains("leader"), "{both}");
     assert_eq!(shell.json(&["members", "remove", "2"]).await.as_array().map(Vec::len), Some(1));
+    let again = shell.run(&["members", "remove", "2"]).await;
+    assert!(again.status.success() && text(&again.stderr).contains("2 is not a member"), "{again:?}");
     assert_eq!(shell.run(&["members", "promote", "2"]).await.status.code(), Some(1));
     assert_eq!(shell.run(&["members", "remove", "1"]).await.status.code(), Some(1));
     shell.cluster.stop(1).await;
