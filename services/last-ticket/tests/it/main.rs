@@ -15,6 +15,7 @@
 //! | [`crash`] | `kill -9` of everything in the middle of a burst |
 //! | [`killed_checkout`] | checkout is killed after each step of a purchase |
 //! | [`failed_instance`] | buyers get tickets while one instance after the other is frozen, killed or restarted |
+//! | [`far_members`] | a sale while the embedded members are far apart, and their leader is killed |
 //! | [`processes`] | services as separate programs, with embedded members |
 //! | [`found_by_dns`] | an instance that is found by DNS, announces its stop, and is replaced |
 //! | [`endings`] | every purchase ends: each fault point, card and mishap; restarts with other flags or another clock |
@@ -52,6 +53,7 @@ mod database_urls;
 mod endings;
 mod exercise;
 mod failed_instance;
+mod far_members;
 mod first_purchase;
 mod found_by_dns;
 mod help;

@@ -156,7 +156,7 @@ impl Programs {
             }
             service => {
                 command.args(["--database-url", &self.database(service)]);
-                command.args(["--enable-faults", "--session-ttl-ms", LOCK_SESSION_TTL_MS]);
+                command.arg("--enable-faults").env("SESSION_TTL_MS", LOCK_SESSION_TTL_MS);
                 match HOSTS.iter().position(|host| self.wiring == Wiring::Embedded && *host == name) {
                     Some(at) => add_member(command.arg("--embed-lock-node"), ports, dir, at + 1),
                     None => command.args(["--lock-urls", &urls(&ports.lock_clients)]),
