@@ -66,6 +66,8 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
+    // A follower whose disk stalls before its first entry does not know the other members.
+    cluster.until_measured(follower, 0.0).await;
     cluster.arm(follower, "raft.round-trip", "delay=500ms").await;
     cluster.arm(follower, "raft.append", "delay=60s").await;
     let client = LockClient::connect(cluster.client_config()).await.unwrap();
