@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use kit_output::errln;
-use lock_api::AddMember;
+use lock_api::{AddMember, Role};
 use lock_client::ClusterClient;
 
 use crate::args::MembersCommand;
@@ -25,10 +25,13 @@ pub(crate) async fn run(
             cluster.promote_member(id).await?;
         }
         MembersCommand::Remove { id } => {
-            let was_member = best_status(cluster).await?.members.iter().any(|member| member.id == id);
+            // Only the leader's list counts, because that of a follower can be outdated.
+            let is_absent = best_status(cluster).await.is_ok_and(|status| {
+                status.role == Role::Leader && status.members.iter().all(|member| member.id != id)
+            });
             cluster.remove_member(id).await?;
             // No error, so that a script can repeat the command.
-            if !was_member {
+            if is_absent {
                 errln!("{id} is not a member, so nothing has changed");
             }
         }
