@@ -116,7 +116,7 @@ pub struct ClusterStatus {
     pub role: Role,
     /// The highest Raft term that it has seen.
     pub term: u64,
-    /// The member that leads, if known.
+    /// The member that leads, if known. A leader that no majority answers does not name itself.
     pub leader: Option<u64>,
     /// Index of the last entry in its log.
     pub last_log_index: Option<u64>,

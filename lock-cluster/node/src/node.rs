@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, join};
+use futures::future::{BoxFuture, join3};
 use service_kit::Running;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -27,9 +27,11 @@ use crate::config::{Addresses, Member, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
-use crate::raft::peer::{Founding, Key, PeerNetwork, PeerPort, Peers, stand_by};
+use crate::raft::peer::{Founding, Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
 use crate::raft::snapshot::SnapshotDir;
-use crate::raft::{Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
+use crate::raft::{
+    AddressBook, Consensus, Folder, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes,
+};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;
@@ -99,15 +101,19 @@ impl Node {
         let log = DiskLog::open(&dir.join("log"), faults.clone()).with_context(in_dir)?;
         identity.log_begun().with_context(in_dir)?;
         let snapshots = Arc::new(SnapshotDir::open(&dir.join("snapshots")).with_context(in_dir)?);
+        let folder = Folder::of(dir).with_context(in_dir)?;
+        let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
 
         let (replica, clock) = (Arc::new(Replica::default()), Arc::new(ClusterClock::default()));
         let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
         let key = Key::new(config.peer_secret.as_ref());
-        let peers = Arc::new(Peers::new());
         let members = nodes(&config.members);
+        let book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
+        let own =
+            Own { member: me.clone(), identity: identity.clone(), log: log.clone(), addresses: book.clone() };
+        let peers = Arc::new(Peers::new(Some(own)));
         let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
             .with(addresses, timing);
-        let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
         let consensus = Consensus::start_with_timing(
             config.id,
             &config.members,
@@ -119,7 +125,7 @@ impl Node {
         );
         // Only `peers` knows for how long no leader has sent anything.
         let contact = peers.clone();
-        let consensus = consensus.await?.with_addresses(addresses).with_silence(move || contact.silence());
+        let consensus = consensus.await?.with_addresses(book).with_silence(move || contact.silence());
         // From now on `peers` knows the disks that the log records.
         peers.read_log(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
@@ -135,8 +141,11 @@ impl Node {
             consensus: consensus.clone(),
             faults: faults.clone(),
         };
-        let watching =
-            join(stand_by(network.clone(), consensus.clone()), disk.clone().report(config.id, timing));
+        let watching = join3(
+            stand_by(network.clone(), consensus.clone()),
+            disk.clone().report(config.id, timing),
+            leave_without_data(folder, peers.clone(), consensus.clone()),
+        );
         let founding = Founding {
             network,
             consensus: consensus.clone(),
@@ -186,14 +195,16 @@ impl Node {
     }
 
     /// Waits until the node has stopped by itself or has to stop, and returns the reason: for example, its disk failed, or
-    /// is not the one that the cluster has recorded for this member.
+    /// no longer has what this member has acknowledged.
     pub async fn failed(&self) -> String {
         tokio::select! {
-            why = self.consensus.stopped() => why,
+            // The first reason causes the second.
+            biased;
             why = self.peers.expelled() => match self.is_among_all {
                 true => why,
                 false => format!("{why}.\n{}", steps_to_rejoin(&self.me)),
             },
+            why = self.consensus.stopped() => why,
         }
     }
 
@@ -224,10 +235,20 @@ impl Node {
     }
 }
 
+/// Ends this member's part in the consensus as soon as its data is known to be lost. A program that
+/// embeds the member may not wait for [`Node::failed`].
+async fn leave_without_data(folder: Folder, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
+    tokio::select! {
+        why = folder.lost() => peers.expel(why),
+        _ = peers.expelled() => {}
+    }
+    consensus.shutdown().await;
+}
+
 /// Says how a member that has lost its disk returns to the cluster, with commands to copy.
 fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member) -> String {
     format!(
-        "If its data still exists, put it back. Otherwise, while the other members run:\n  \
+        "If its newest data still exists, put it back. Otherwise, while the other members run:\n  \
          1. lockctl members remove {id}\n  \
          2. Start this program again, with an empty data directory.\n  \
          3. lockctl members add {id} --peer-addr {peer_addr} --client-addr {client_addr}\n\

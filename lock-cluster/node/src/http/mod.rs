@@ -110,7 +110,7 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
         .faults(faults)
         .in_flight_max(IN_FLIGHT_MAX)
         .ready_if("leader", api.service.clone(), |service| async move {
-            service.is_led().then_some(()).ok_or("no leader is known")
+            service.status().leader.map(drop).ok_or("no leader is known")
         })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     service.metrics = api.metrics.clone();

@@ -18,6 +18,7 @@ use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy};
 use tokio_util::sync::CancellationToken;
 
+use super::addresses::AddressBook;
 use super::ids::{ClusterId, DiskId};
 use super::log::LogStore;
 use super::settings::settings;
@@ -57,7 +58,7 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Ends the timers.
     stopping: CancellationToken,
-    addresses: Addresses,
+    pub(super) addresses: Arc<AddressBook>,
     /// For how long no leader has sent anything.
     silence: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
@@ -75,7 +76,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             is_campaigning: self.is_campaigning.clone(),
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
-            addresses: self.addresses,
+            addresses: self.addresses.clone(),
             silence: self.silence.clone(),
         }
     }
@@ -127,7 +128,7 @@ impl<R: ServiceRt> Consensus<R> {
             is_campaigning: Arc::new(AtomicBool::new(true)),
             round_trips: Arc::default(),
             stopping: CancellationToken::new(),
-            addresses: Addresses::Logged,
+            addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),
             silence: Arc::new(|| Duration::ZERO),
         };
         let (timers, stopping) = (Timers::new(consensus.clone()), consensus.stopping.clone());
@@ -143,7 +144,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 
     /// Sets which addresses of the members clients get.
-    pub(crate) fn with_addresses(self, addresses: Addresses) -> Self {
+    pub(crate) fn with_addresses(self, addresses: Arc<AddressBook>) -> Self {
         Self { addresses, ..self }
     }
 
@@ -273,23 +274,12 @@ impl<R: ServiceRt> Consensus<R> {
     pub(super) fn elsewhere(&self, forward: &ForwardToLeader<Cfg<R>>) -> Problem {
         match forward.leader_id {
             Some(id) if id != self.id && !self.is_left_alone() => {
-                let node = self.address(id, forward.leader_node.as_ref());
-                let client_url = node.map(|node| node.client_url.clone()).unwrap_or_default();
+                let node = self.addresses.of(id, forward.leader_node.as_ref());
+                let client_url = node.map(|node| node.client_url).unwrap_or_default();
                 Problem::not_leader(Leader { id, client_url })
             }
             // If it is this node, it has lost its lease or is handing over: there is no leader until that is done.
             _ => Reason::NoLeader.into(),
-        }
-    }
-
-    /// The addresses of a member, usually from the log. This node's own come from its configuration: it may have been
-    /// started with port 0.
-    pub(super) fn address<'a>(&'a self, id: u64, logged: Option<&'a PeerNode>) -> Option<&'a PeerNode> {
-        let configured = self.configured.get(&id);
-        if id == self.id || self.addresses == Addresses::Configured {
-            configured.or(logged)
-        } else {
-            logged.or(configured)
         }
     }
 }

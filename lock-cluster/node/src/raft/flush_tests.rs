@@ -109,7 +109,7 @@ pub(super) async fn member(
     let network = PeerNetwork::new(
         Key::new(None),
         identity.clone(),
-        Arc::new(Peers::new()),
+        Arc::new(Peers::new(None)),
         faults.clone(),
         nodes(members),
     );
@@ -130,7 +130,7 @@ pub(super) fn listen(
     let peers = PeerPort {
         key: Key::new(None),
         identity: identity.clone(),
-        peers: Arc::new(Peers::new()),
+        peers: Arc::new(Peers::new(None)),
         consensus: consensus.clone(),
         faults: NodeFaults::new(false, &[]),
     };

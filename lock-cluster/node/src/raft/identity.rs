@@ -18,6 +18,7 @@
 //! ```
 //!
 //! `log begun` is added when there is a log. From then on a directory without a log is refused.
+//! So is one with the line `older copy`, which `peer/older_copy.rs` adds.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -65,14 +66,19 @@ pub(crate) struct OtherCluster {
 /// Where the manual says how a member returns after it has lost its disk.
 pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
 
-const FILE: &str = "identity";
+/// What is wrong with a directory that was restored.
+pub(crate) const OLDER_COPY: &str = "an older copy: it lacks votes or log entries that this member has \
+                                     acknowledged, as after the restore of a disk or a virtual machine";
+
+pub(super) const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
 const FORMAT: &str = "lock-node 4";
 /// The format of the release 432e785, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
-const LOG: &str = "log";
+pub(super) const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";
+const OLDER_COPY_MARK: &str = "older copy";
 
 impl Identity {
     /// Reads the identity in `dir`, or writes a new one if the directory is empty.
@@ -154,6 +160,14 @@ impl Identity {
         }
     }
 
+    /// Makes each later start refuse this directory, also if no member remembers why.
+    pub(crate) fn mark_as_older_copy(&self) -> io::Result<()> {
+        // Held, so that two connections do not write the file at once.
+        let joined = self.joined();
+        let text = self.text(true, joined.map(|joined| joined.cluster));
+        self.replace(&format!("{text}{OLDER_COPY_MARK}\n"))
+    }
+
     /// What this member shows to the others.
     pub(crate) fn peer_id(&self) -> PeerId {
         PeerId { member: self.member, disk: self.disk, cluster: self.cluster() }
@@ -211,11 +225,15 @@ impl Identity {
         format!("{FORMAT}\nmember {}\ndisk {}\n{log_begun}{cluster}", self.member, self.disk)
     }
 
-    /// Replaces the file durably.
     fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
+        self.replace(&self.text(log_begun, cluster))
+    }
+
+    /// Replaces the file durably.
+    fn replace(&self, text: &str) -> io::Result<()> {
         let new = self.dir.join(NEW_FILE);
         let mut file = File::create(&new)?;
-        file.write_all(self.text(log_begun, cluster).as_bytes())?;
+        file.write_all(text.as_bytes())?;
         file.sync_all()?;
         fs::rename(new, self.dir.join(FILE))?;
         File::open(&self.dir)?.sync_all()
@@ -244,6 +262,12 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     }
     let rest: Vec<&str> = lines.collect();
     let cluster = match rest.as_slice() {
+        [.., OLDER_COPY_MARK] => {
+            return Err(wrong(&format!(
+                "it is {OLDER_COPY}. If the newest data still exists, put it back. Otherwise remove the \
+                 member, and add it again with an empty directory: see {LOST_DATA_HELP}",
+            )));
+        }
         [] | [LOG_BEGUN] => None,
         [LOG_BEGUN, cluster] => {
             let cluster = cluster.strip_prefix("cluster ").and_then(|cluster| cluster.parse().ok());

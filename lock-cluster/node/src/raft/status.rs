@@ -25,10 +25,11 @@ impl<R: ServiceRt> Consensus<R> {
             cluster_id: cluster_of(&metrics).map(|cluster| cluster.0),
             role: self.role(&metrics),
             term: metrics.current_term,
-            // The library keeps naming the last leader, even if this node has handed over or that leader is silent.
+            // The library keeps naming the last leader, even if it is silent, has handed over,
+            // or has lost its majority.
             leader: metrics.current_leader.filter(|id| match *id == self.id {
-                true => metrics.state == ServerState::Leader,
-                false => !self.is_left_alone(),
+                true => metrics.state == ServerState::Leader && !self.is_out_of_touch(),
+                false => metrics.state != ServerState::Shutdown && !self.is_left_alone(),
             }),
             last_log_index: metrics.last_log_index,
             committed_index: metrics.local_committed.map(|position| position.index),
@@ -82,11 +83,11 @@ impl<R: ServiceRt> Consensus<R> {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let status = |(id, logged): (&u64, &PeerNode)| {
-            let node = self.address(*id, Some(logged)).unwrap_or(logged);
+            let node = self.addresses.of(*id, Some(logged)).unwrap_or_else(|| logged.clone());
             MemberStatus {
                 id: *id,
-                peer_addr: node.peer_addr.clone(),
-                client_url: node.client_url.clone(),
+                peer_addr: node.peer_addr,
+                client_url: node.client_url,
                 voter: voters.contains(id),
                 disk_recorded: logged.disk.is_some(),
             }

@@ -47,11 +47,6 @@ impl<R: ServiceRt> LockService<R> {
         tail.map_err(|error| Problem::new(Reason::ShuttingDown, format!("the log cannot be read: {error}")))
     }
 
-    /// Whether a leader is known that reaches a majority.
-    pub(crate) fn is_led(&self) -> bool {
-        self.status().leader.is_some() && !self.inner.consensus.is_out_of_touch()
-    }
-
     /// How often the log has called fdatasync since this node's start.
     pub(crate) fn log_syncs(&self) -> u64 {
         self.inner.consensus.log_syncs()

@@ -59,6 +59,11 @@ impl<R: ServiceRt> LogStore<R> {
         drop(self.device.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 
+    /// Returns the state, including writes that are not durable yet. Fails once the log is closed.
+    pub(crate) fn state(&self) -> io::Result<DeviceState> {
+        self.with(|device| Ok(device.state()))
+    }
+
     /// How often this log has called fdatasync; 0 once it is closed.
     pub(crate) fn syncs(&self) -> u64 {
         self.with(|device| Ok(device.syncs())).unwrap_or_default()
@@ -123,7 +128,7 @@ impl<R: ServiceRt> RaftLogReader<Cfg<R>> for LogStore<R> {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.with(|device| Ok(device.state()))?.vote)
+        Ok(self.state()?.vote)
     }
 }
 
@@ -131,7 +136,7 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Cfg<R>>> {
-        let DeviceState { last, purged, .. } = self.with(|device| Ok(device.state()))?;
+        let DeviceState { last, purged, .. } = self.state()?;
         Ok(LogState { last_purged_log_id: purged, last_log_id: last })
     }
 
@@ -155,7 +160,7 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<Position>> {
-        Ok(self.with(|device| Ok(device.state()))?.committed)
+        Ok(self.state()?.committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Cfg<R>>) -> io::Result<()>

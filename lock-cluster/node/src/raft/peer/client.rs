@@ -20,8 +20,11 @@ use super::super::types::{PeerNode, Position, Snapshot, Vote};
 use super::channel::Channel;
 use super::failure::{broken, late, unreachable};
 use super::hello::Purpose;
-use super::messages::{Answer, C, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use super::messages::{
+    Answer, C, CHUNK_BYTES, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+};
 use super::network::{Connection, Peer, PeerNetwork};
+use super::older_copy::Seen;
 use super::pace::{RECONNECT_PAUSE, STALL_DEADLINE};
 use super::pump::{Pump, Reply};
 
@@ -88,7 +91,11 @@ impl Peer {
     async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
         let sent_at = Instant::now();
         connection.channel.sender.send(call).await?;
-        let answer = self.unless_silent(connection.channel.receiver.receive()).await??;
+        let frame = self.unless_silent(connection.channel.receiver.expect()).await??;
+        let (answer, progress) = decode_with_addition(&frame)?;
+        if let Some(progress) = progress {
+            self.network.peers.memory.note_report(self.id, Seen { disk: connection.disk, progress });
+        }
         let answered = Answered { answer, disk: connection.disk, round_trip: sent_at.elapsed() };
         self.keep(connection);
         Ok(answered)

@@ -12,6 +12,9 @@
 //!
 //! The opening end also sends the position of the newest membership that it knows. A node that knows an older one has an
 //! outdated record of disks, and does not refuse anyone because of it.
+//!
+//! Both ends add [`Notes`] to their greeting. A member that learns from them that it must stop
+//! closes the connection, and so takes part in nothing.
 
 use std::io;
 
@@ -21,6 +24,8 @@ use super::super::identity::PeerId;
 use super::super::ids::{ClusterId, DiskId};
 use super::super::types::Position;
 use super::channel::{Channel, denied};
+use super::messages::decode_with_addition;
+use super::peers::{Notes, Peers};
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,9 +85,11 @@ pub(super) async fn introduce(
     channel: &mut Channel,
     hello: &Hello,
     recorded: Option<DiskId>,
+    peers: &Peers,
 ) -> io::Result<DiskId> {
-    channel.sender.send(hello).await?;
-    let Welcome { disk, refusal } = channel.receiver.receive().await?;
+    channel.sender.send(&(hello, peers.notes_for(hello.to))).await?;
+    let frame = channel.receiver.expect().await?;
+    let (Welcome { disk, refusal }, notes) = decode_with_addition::<_, Notes>(&frame)?;
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
     match refusal {
         Some(Refusal::LostDisk) if !is_recorded => Err(denied(
@@ -90,7 +97,7 @@ pub(super) async fn introduce(
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
         None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),
-        None => Ok(disk),
+        None => peers.read_notes(hello.to, disk, notes).map(|()| disk),
     }
 }
 
@@ -100,10 +107,14 @@ pub(super) async fn receive(
     channel: &mut Channel,
     me: PeerId,
     recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
+    peers: &Peers,
 ) -> io::Result<Result<Hello, Refusal>> {
-    let hello: Hello = channel.receiver.receive().await?;
+    let (hello, notes) = decode_with_addition::<Hello, Notes>(&channel.receiver.expect().await?)?;
     let refusal = refusal(&hello, me, recorded);
-    channel.sender.send(&Welcome { disk: me.disk, refusal }).await?;
+    if refusal.is_none() {
+        peers.read_notes(hello.from.member, hello.from.disk, notes)?;
+    }
+    channel.sender.send(&(Welcome { disk: me.disk, refusal }, peers.notes_for(hello.from.member))).await?;
     Ok(refusal.map_or(Ok(hello), Err))
 }
 
@@ -145,9 +156,10 @@ mod tests {
         let (mut near, mut far) = pair(1024).await;
         let (from, me) = (peer(1, opening), peer(2, accepting));
         let hello = Hello { from, to, purpose: Purpose::Append, membership: None };
+        let peers = Peers::new(None);
         let (opened, accepted) = tokio::join!(
-            introduce(&mut near, &hello, recorded_of_2),
-            receive(&mut far, me, |from, _| recorded_of_1.filter(|_| from == 1))
+            introduce(&mut near, &hello, recorded_of_2, &peers),
+            receive(&mut far, me, |from, _| recorded_of_1.filter(|_| from == 1), &peers)
         );
         if let Ok(disk) = &opened {
             assert_eq!(*disk, me.disk);

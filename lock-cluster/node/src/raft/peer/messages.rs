@@ -9,6 +9,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, StreamAppendResult, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::super::types::{Cfg, Membership, Position, Vote};
@@ -35,8 +36,18 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     }
 }
 
+/// Reads a message and the optional addition behind it. Releases before 0.6 send no additions, and
+/// ignore them.
+pub(super) fn decode_with_addition<T: DeserializeOwned, A: DeserializeOwned>(
+    frame: &[u8],
+) -> io::Result<(T, Option<A>)> {
+    let (message, rest) = postcard::take_from_bytes(frame)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    Ok((message, if rest.is_empty() { None } else { decode(rest)? }))
+}
+
 /// The answer on an append connection, and a hint where the follower's log ends if it lacks entries.
-/// The hint saves the leader a search of many round trips. Releases before 0.6 send none, and ignore it.
+/// The hint saves the leader a search of many round trips.
 #[derive(Serialize)]
 pub(super) struct Appended(StreamAppendResult<C>, Option<Vec<Position>>);
 
@@ -50,13 +61,10 @@ impl Appended {
     }
 
     pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
-        let (result, rest) =
-            postcard::take_from_bytes::<StreamAppendResult<C>>(frame).map_err(io::Error::other)?;
+        let (result, log_ids) = decode_with_addition::<StreamAppendResult<C>, _>(frame)?;
         let mut result = result.map_err(Into::into);
-        if let Err(AppendError::Conflict { hint, .. }) = &mut result
-            && !rest.is_empty()
-        {
-            *hint = decode::<Option<_>>(rest)?.map(ConflictHint::new);
+        if let Err(AppendError::Conflict { hint, .. }) = &mut result {
+            *hint = log_ids.map(ConflictHint::new);
         }
         Ok(result)
     }
@@ -95,7 +103,7 @@ pub(super) enum Call {
     Status(Option<Position>),
 }
 
-/// Its answer.
+/// Its answer. The durable progress of the member follows as an addition.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Answer {
     Vote(VoteResponse<C>),

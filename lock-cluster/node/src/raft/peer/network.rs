@@ -244,7 +244,7 @@ impl Peer {
         let mut channel = Channel::open(stream, key, faults).await?;
         let (_, membership) = peers.recorded(self.id);
         let hello = Hello { from: identity.peer_id(), to: self.id, purpose, membership };
-        let disk = introduce(&mut channel, &hello, self.recorded_disk()).await?;
+        let disk = introduce(&mut channel, &hello, self.recorded_disk(), peers).await?;
         Ok(Connection {
             channel,
             disk,

@@ -2,27 +2,55 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::WatchReceiverOf;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::super::addresses::AddressBook;
+use super::super::identity::{Identity, OLDER_COPY};
 use super::super::ids::DiskId;
-use super::super::types::Position;
+use super::super::log::LogStore;
+use super::super::types::{PeerNode, Position};
 use super::messages::C;
+use super::older_copy::{Memory, Seen};
+use crate::config::Member;
+use crate::runtime::Tokio;
 
 /// The library's report of what is in the log.
 type Metrics = WatchReceiverOf<C, RaftMetrics<C>>;
 
+/// What a member adds to its greeting.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Notes {
+    /// The sender's own addresses, which may have changed since the log has recorded them.
+    pub(super) peer_addr: String,
+    pub(super) client_url: String,
+    /// What the sender has seen on the disk of the receiver.
+    pub(super) seen: Option<Seen>,
+}
+
+/// The parts of this member that are needed to write and to read [`Notes`].
+pub(crate) struct Own {
+    pub(crate) member: Member,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) log: LogStore<Tokio>,
+    pub(crate) addresses: Arc<AddressBook>,
+}
+
 /// Shared by all connections of a node.
 pub(crate) struct Peers {
-    /// When a leader last sent something; at first, the node's start.
-    last_contact: Mutex<Instant>,
+    /// Without it, this member sends and reads no notes, like one of a release before 0.6.
+    own: Option<Own>,
+    /// When a leader last sent something.
+    last_contact: Mutex<Option<Instant>>,
     /// Whether a leader has ever opened a connection for entries.
     had_leader: AtomicBool,
     /// Set when the consensus library has started, which needs the network first.
@@ -31,29 +59,64 @@ pub(crate) struct Peers {
     disks: Mutex<BTreeMap<u64, DiskId>>,
     /// Why this node must stop.
     expelled: watch::Sender<Option<String>>,
+    pub(super) memory: Memory,
     pub(super) problems: Problems,
 }
 
 impl Peers {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(own: Option<Own>) -> Self {
         Self {
-            last_contact: Mutex::new(Instant::now()),
+            own,
+            last_contact: Mutex::default(),
             had_leader: AtomicBool::new(false),
             log: OnceLock::new(),
             disks: Mutex::default(),
             expelled: watch::Sender::new(None),
+            memory: Memory::default(),
             problems: Problems::default(),
+        }
+    }
+
+    pub(super) fn notes_for(&self, member: u64) -> Option<Notes> {
+        let me = &self.own.as_ref()?.member;
+        let metrics = self.log.get().map(WatchReceiver::borrow_watched);
+        let seen = self.memory.seen(member, metrics.as_deref());
+        Some(Notes { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
+    }
+
+    /// Reads the notes of a member that has shown this disk. Fails if this member must stop.
+    pub(super) fn read_notes(&self, member: u64, disk: DiskId, notes: Option<Notes>) -> io::Result<()> {
+        if let (Some(own), Some(Notes { peer_addr, client_url, seen })) = (&self.own, notes) {
+            own.addresses
+                .announce(member, PeerNode { peer_addr, client_url, disk: Some(disk), cluster: None });
+            if let Some(seen) = seen
+                && self.memory.is_behind(seen, own.identity.peer_id().disk, own.log.state()?)
+            {
+                // This blocks on the disk, but nothing else is left to do for this member.
+                if let Err(error) = own.identity.mark_as_older_copy() {
+                    tracing::warn!(%error, "cannot mark the data directory as an older copy");
+                }
+                self.expel(format!("its data directory is {OLDER_COPY}"));
+            }
+        }
+        match self.expelled.borrow().is_some() {
+            true => Err(io::Error::other("this member must stop")),
+            false => Ok(()),
         }
     }
 
     /// A leader has sent something.
     pub(super) fn note_contact(&self) {
-        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// For how long no leader has sent anything.
+    /// For how long no leader has sent anything. Without any contact since the start, it is the
+    /// maximum: the leader in the stored vote may be long gone.
     pub(crate) fn silence(&self) -> Duration {
-        self.last_contact.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.last_contact
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .map_or(Duration::MAX, |at| at.elapsed())
     }
 
     pub(super) fn note_leader(&self) {
@@ -93,7 +156,7 @@ impl Peers {
     }
 
     /// Makes the node stop. The first reason counts.
-    pub(super) fn expel(&self, why: String) {
+    pub(crate) fn expel(&self, why: String) {
         self.expelled.send_if_modified(|expelled| {
             let is_first = expelled.is_none();
             if is_first {

@@ -106,7 +106,7 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     eventually(SOON, "a leader", async || second.service().status().applied_index).await;
     // Another network for member 2, because the test cannot see the spares of the node's own.
     let identity = Arc::new(Identity::of_directory(dirs[1].path(), 2).unwrap());
-    let (peers, faults) = (Arc::new(Peers::new()), second.faults().clone());
+    let (peers, faults) = (Arc::new(Peers::new(None)), second.faults().clone());
     let network = PeerNetwork::new(Key::new(None), identity, peers, faults, nodes(&members));
     let peer = network.peer(1, &nodes(&members)[&1]);
     let _task = AbortOnDropHandle::new(tokio::spawn(stand_by(network, second.consensus.clone())));

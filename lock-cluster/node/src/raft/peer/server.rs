@@ -28,6 +28,7 @@ use super::hello::{self, Hello, Purpose};
 use super::messages::{
     Answer, Appended, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
 };
+use super::older_copy::Progress;
 use super::pace::{IDLE_DEADLINE, STALL_DEADLINE};
 use super::peers::Peers;
 use crate::faults::NodeFaults;
@@ -93,7 +94,7 @@ impl PeerPort {
         let introduced = async {
             let mut channel = Channel::accept(stream, &self.key).await?;
             let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-            let hello = hello::receive(&mut channel, self.identity.peer_id(), recorded).await?;
+            let hello = hello::receive(&mut channel, self.identity.peer_id(), recorded, &self.peers).await?;
             io::Result::Ok((hello.map_err(|refusal| denied(refusal.to_string()))?, channel))
         };
         let (hello, channel) = tokio::select! {
@@ -193,7 +194,7 @@ impl PeerPort {
             if !self.faults.hears(hello.from.member) {
                 return silence().await;
             }
-            let answer = self.call(hello, call).await?;
+            let answer = (self.call(hello, call).await?, Progress::durable(&self.consensus));
             if !self.faults.reaches(hello.from.member) {
                 return silence().await;
             }
@@ -255,6 +256,7 @@ impl PeerPort {
         let installing = async {
             let state = receive_state(&mut receiver, header.state_bytes, self.stall_deadline()).await?;
             tracing::info!(peer.id = hello.from.member, bytes = state.len(), "received a snapshot");
+            self.peers.memory.note_snapshot(header.last);
             let meta = Meta { last_log_id: header.last, last_membership: header.membership };
             let snapshot = Snapshot { meta, snapshot: state };
             Ok(match self.consensus.raft().install_full_snapshot(header.vote, snapshot).await {

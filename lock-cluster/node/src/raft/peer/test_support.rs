@@ -56,7 +56,7 @@ pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
 }
 
 pub(super) fn network(dir: &Path) -> PeerNetwork {
-    let (peers, faults) = (Arc::new(Peers::new()), NodeFaults::new(false, &[]));
+    let (peers, faults) = (Arc::new(Peers::new(None)), NodeFaults::new(false, &[]));
     PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
 }
 
@@ -68,6 +68,6 @@ pub(super) async fn accept(
     let (stream, _) = listener.accept().await?;
     sleep(delay).await;
     let mut channel = Channel::accept(stream, &Key::new(None)).await?;
-    hello::receive(&mut channel, me.peer_id(), |_, _| None).await?.unwrap();
+    hello::receive(&mut channel, me.peer_id(), |_, _| None, &Peers::new(None)).await?.unwrap();
     Ok(channel)
 }

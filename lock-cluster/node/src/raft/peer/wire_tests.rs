@@ -16,7 +16,11 @@ use uuid::Uuid;
 
 use super::channel::{PATTERN, PROTOCOL};
 use super::hello::{Hello, Purpose, Refusal, Welcome};
-use super::messages::{Answer, Appended, C, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader};
+use super::messages::{
+    Answer, Appended, C, Call, Candidacy, PeerStatus, SnapshotAnswer, SnapshotHeader, decode_with_addition,
+};
+use super::older_copy::{Progress, Seen};
+use super::peers::Notes;
 use crate::raft::identity::PeerId;
 use crate::raft::types::{Batch, CommittedLeaderId, Membership, PeerNode, Position, Vote};
 use crate::raft::{ClusterId, DiskId};
@@ -70,6 +74,18 @@ fn the_greeting_keeps_its_bytes() {
     let other = Refusal::OtherCluster { opening: CLUSTER, accepting: CLUSTER };
     assert_bytes(welcome(Some(other)), "DISK 0101 CLUSTER CLUSTER");
     assert_bytes(welcome(Some(Refusal::LostDisk)), "DISK 0102");
+}
+
+#[test]
+fn the_notes_of_a_greeting_keep_their_bytes_and_may_be_missing() {
+    let seen = Some(Seen { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
+    let notes = || Some(Notes { peer_addr: "p".into(), client_url: "c".into(), seen });
+    let welcome = || Welcome { disk: DISK, refusal: None };
+    assert_bytes((welcome(), notes()), "DISK 00 01 0170 0163 01DISK 05 010407");
+    let read = |bytes: &[u8]| decode_with_addition::<Welcome, Notes>(bytes).unwrap().1;
+    let with_notes = postcard::to_stdvec(&(welcome(), notes())).unwrap();
+    assert_eq!((read(&with_notes), read(&postcard::to_stdvec(&welcome()).unwrap())), (notes(), None));
+    assert_eq!(lock_api::frame::decode::<Welcome>(&with_notes).unwrap().disk, DISK, "for earlier releases");
 }
 
 #[test]

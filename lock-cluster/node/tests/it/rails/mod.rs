@@ -4,7 +4,9 @@
 
 mod abuse;
 mod disk;
+mod folders;
 mod mixed;
+mod readiness;
 mod tokens;
 
 use std::path::PathBuf;

@@ -1,0 +1,54 @@
+//! What a member says about the leader must be true now, and not only in its stored data.
+
+use serde_json::Value;
+
+use super::*;
+
+async fn get(url: String) -> Option<(u16, Value)> {
+    let response = service_kit::http_client().get(url).send().await.ok()?;
+    Some((response.status().as_u16(), response.json().await.ok()?))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_starts_alone_is_never_ready() {
+    let mut fleet = Fleet::new();
+    fleet.start_all().await;
+    let follower = (fleet.leader().await + 1) % 3;
+    fleet.grants().await;
+    fleet.kill_all().await;
+    fleet.start(follower, &[]);
+    let (status, body) =
+        eventually(SOON, "an answer", async || get(fleet.url(follower) + "/readyz").await).await;
+    assert_eq!(status, 503, "{body}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_send_clients_to_the_new_address_of_the_leader() {
+    let mut fleet = Fleet::new();
+    fleet.start_all().await;
+    fleet.kill_all().await;
+    // Each member gets only its own new address, so the others must learn it from that member.
+    let (old, mut new) = (fleet.members.clone(), fleet.members.clone());
+    for (at, moved) in lock_members(3).into_iter().enumerate() {
+        new[at].client_addr = moved.client_addr;
+        fleet.members.clone_from(&old);
+        fleet.members[at] = new[at].clone();
+        fleet.start(at, &[]);
+    }
+    fleet.members = new;
+    for at in 0..3 {
+        let named = eventually(SOON, "an answer that needs a leader", async || {
+            match get(fleet.url(at) + "/v1/locks/a").await? {
+                (421, body) => body["leader"]["client_url"].as_str().map(str::to_owned),
+                (status, _) => (status != 503).then(|| fleet.url(at)),
+            }
+        });
+        assert!(fleet.urls().contains(&named.await), "member {at} names an old address");
+        eventually(SOON, "the new addresses in the list of members", async || {
+            let (_, cluster) = get(fleet.url(at) + "/v1/cluster").await?;
+            let listed = cluster["members"].as_array()?.iter().map(|member| &member["client_url"]);
+            listed.eq(&fleet.urls()).then_some(())
+        })
+        .await;
+    }
+}
