@@ -61,6 +61,17 @@ impl ClusterClient {
         Ok(exchange(request).await.map_err(failed)??)
     }
 
+    /// Checks that the cluster can grant locks now: it must commit a log entry that changes nothing.
+    /// A status or a read does not show that, because neither needs a disk.
+    ///
+    /// # Errors
+    /// [`LockError::Unavailable`] if no leader commits the entry in time.
+    pub async fn check(&self) -> Result<(), LockError> {
+        // Closes a session that was never open.
+        let path = format!("/v1/sessions/{}", uuid::Uuid::now_v7());
+        self.ask(Method::DELETE, &path, NO_BODY, ASK).await
+    }
+
     /// Returns the locks that are held or waited for, in the order of their names.
     ///
     /// # Errors
@@ -158,7 +169,10 @@ const NO_BODY: Option<()> = None;
 async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
     let response = request.send().await.map_err(root_cause)?;
     if response.status().is_success() {
-        Ok(Ok(response.json().await.map_err(root_cause)?))
+        let body = response.bytes().await.map_err(root_cause)?;
+        // An answer without a body is read as `()`.
+        let json = if body.is_empty() { b"null" } else { &body[..] };
+        Ok(Ok(serde_json::from_slice(json).map_err(|error| format!("its answer is unreadable: {error}"))?))
     } else {
         Ok(Err(read_problem(response).await?))
     }

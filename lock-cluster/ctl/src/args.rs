@@ -27,7 +27,7 @@ Exit codes:
   0         done
   1         refused, or not found
   2         wrong usage, or a value out of range
-  69        the cluster did not answer
+  69        the cluster did not answer, or cannot grant locks
   70        the lock was lost; the command got SIGTERM, and SIGKILL 0.5 s later
   75        the lock was not granted in time
   126, 127  the command could not be run
@@ -82,11 +82,13 @@ pub(crate) enum Command {
         #[arg(long, env = "LOCKCTL_FENCING_TOKEN")]
         fencing_token: u64,
     },
-    /// Show how each node sees the cluster
+    /// Show the members, and check that they can grant locks
+    ///
+    /// The exit code is 0 only if the cluster has committed a log entry for this check within 8 seconds.
     Status,
     /// Save the last fencing token, in case this cluster is lost
     Backup {
-        /// The file to write
+        /// The file to write. It may replace an earlier backup, unless that one has a higher token
         file: PathBuf,
     },
     /// Make a new cluster continue after a lost one

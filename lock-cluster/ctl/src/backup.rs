@@ -1,19 +1,29 @@
 //! `backup` and `restore`: what a new cluster needs to know of a lost one, in a file.
 
 use std::fs::{self, File};
-use std::io::Write;
-use std::path::Path;
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::{Context, bail, ensure};
 use lock_api::Backup;
 use lock_client::ClusterClient;
 
 use crate::out::{say_json, say_line};
 
+/// The same limit as in Linux.
+const LINKS_MAX: usize = 40;
+/// The beginning of a backup of the release 432e785.
+const BINARY: &[u8] = b"LTBACK01";
+
 pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> anyhow::Result<ExitCode> {
     let backup = cluster.backup().await?;
-    write(file, &serde_json::to_vec(&backup)?).with_context(|| format!("writing {}", file.display()))?;
+    let save = || {
+        check_old(file, backup)?;
+        anyhow::Ok(write(&real_path(file)?, &serde_json::to_vec(&backup)?)?)
+    };
+    save().with_context(|| format!("writing {}", file.display()))?;
     if json {
         say_json(&backup)?;
     } else {
@@ -29,12 +39,7 @@ pub(crate) async fn restore(
     token_floor: Option<u64>,
     json: bool,
 ) -> anyhow::Result<ExitCode> {
-    let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    let backup = match bytes.strip_prefix(b"LTBACK01") {
-        Some(binary) => read_binary(binary).context("it is damaged"),
-        None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
-    };
-    let backup = backup.with_context(|| format!("{} is not a backup", file.display()))?;
+    let backup = read(file)?;
     let restored = cluster.restore(&backup, token_floor).await?;
     if json {
         say_json(&restored)?;
@@ -43,6 +48,15 @@ pub(crate) async fn restore(
         say_line(format_args!("fencing tokens continue above {floor} (the backup ends at {last})"))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn read(file: &Path) -> anyhow::Result<Backup> {
+    let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
+    let backup = match bytes.strip_prefix(BINARY) {
+        Some(binary) => read_binary(binary).context("it is damaged"),
+        None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
+    };
+    backup.with_context(|| format!("{} is not a backup", file.display()))
 }
 
 /// Reads a backup of the release 432e785: the length and the checksum of a header, the header, and the state.
@@ -57,11 +71,47 @@ fn read_binary(bytes: &[u8]) -> Option<Backup> {
     is_whole.then_some(Backup { last_token })
 }
 
-/// Replaces the file as a whole, or not at all.
-fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+/// Follows symbolic links, also to a file that does not exist yet.
+fn real_path(file: &Path) -> anyhow::Result<PathBuf> {
+    let mut path = std::path::absolute(file)?;
+    for _ in 0..LINKS_MAX {
+        let Ok(target) = fs::read_link(&path) else { return Ok(path) };
+        path = path.with_file_name(target);
+    }
+    bail!("it leads through more than {LINKS_MAX} symbolic links")
+}
+
+/// Fails if the file has something that the new backup could not replace.
+fn check_old(file: &Path, new: Backup) -> anyhow::Result<()> {
+    let old = match file.metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        old => old?,
+    };
+    ensure!(old.is_file(), "it is not a plain file");
+    if old.len() == 0 {
+        return Ok(());
+    }
+    let old = read(file).context("it was not replaced; delete it, or name another file")?;
+    ensure!(
+        old.last_token <= new.last_token,
+        "it was not replaced, because its last fencing token is {}, and that of the cluster is only {}. If the \
+         cluster has lost its data, run `lockctl restore` with this file. If it is another cluster, name another file",
+        old.last_token,
+        new.last_token
+    );
+    Ok(())
+}
+
+/// Replaces the file as a whole, or not at all. It keeps its permissions.
+fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".{}.new", std::process::id()));
     let written = File::create(&new).and_then(|mut file| {
+        if let Ok(old) = path.metadata() {
+            // Only root can keep the owner of another user's file.
+            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+            file.set_permissions(old.permissions())?;
+        }
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&new, path)
@@ -69,5 +119,7 @@ fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if written.is_err() {
         let _ = fs::remove_file(&new);
     }
-    written
+    written?;
+    // Otherwise a power failure could undo the new name. A folder without read access cannot be synced.
+    path.parent().and_then(|folder| File::open(folder).ok()).map_or(Ok(()), |folder| folder.sync_all())
 }

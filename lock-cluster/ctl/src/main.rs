@@ -5,7 +5,7 @@
 //! lockctl list                                             # holders and waiters
 //! lockctl show backup/nightly
 //! lockctl break backup/nightly --fencing-token 17          # take it from that holder
-//! lockctl status                                           # the view of each node
+//! lockctl status                                           # can the cluster grant locks?
 //! lockctl members list|add|promote|remove
 //! lockctl backup FILE                                      # the last fencing token
 //! lockctl restore FILE                                     # a new cluster continues above it
@@ -20,7 +20,7 @@
 //! | 0 | done |
 //! | 1 | refused, or not found |
 //! | 2 | wrong usage, or a value out of range |
-//! | 69 | the cluster did not answer |
+//! | 69 | the cluster did not answer, or cannot grant locks |
 //! | 70 | the lock was lost while the command ran; the command was killed |
 //! | 75 | the lock was not granted in time |
 //! | 126, 127 | the command could not be run, or was not found |
@@ -37,6 +37,7 @@ mod members;
 mod out;
 mod show;
 mod signals;
+mod status;
 mod table;
 
 use std::process::ExitCode;
@@ -84,7 +85,7 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
             kit_output::completions(shell, Args::command(), "lockctl");
             Ok(ExitCode::SUCCESS)
         }
-        Command::Status => show::status(&cluster, json).await,
+        Command::Status => status::run(&cluster, json).await,
         Command::Backup { file } => backup::backup(&cluster, &file, json).await,
         Command::Restore { file, token_floor } => backup::restore(&cluster, &file, token_floor, json).await,
         Command::Members { command } => members::run(&cluster, command, json).await,

@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use kit_output::errln;
-use lock_api::{AddMember, Role};
+use lock_api::AddMember;
 use lock_client::ClusterClient;
 
 use crate::args::MembersCommand;
 use crate::out::{say, say_json, say_line};
-use crate::show::{age, best_status};
+use crate::show::age;
+use crate::status::{best_status, leads};
 use crate::table::{Table, known};
 
 pub(crate) async fn run(
@@ -26,9 +27,9 @@ pub(crate) async fn run(
         }
         MembersCommand::Remove { id } => {
             // Only the leader's list counts, because that of a follower can be outdated.
-            let is_absent = best_status(cluster).await.is_ok_and(|status| {
-                status.role == Role::Leader && status.members.iter().all(|member| member.id != id)
-            });
+            let is_absent = best_status(cluster)
+                .await
+                .is_ok_and(|status| leads(&status) && status.members.iter().all(|member| member.id != id));
             cluster.remove_member(id).await?;
             // No error, so that a script can repeat the command.
             if is_absent {
@@ -41,6 +42,9 @@ pub(crate) async fn run(
 
 async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
     let status = best_status(cluster).await?;
+    if !leads(&status) {
+        errln!("no leader has answered, so this list from member {} may be outdated", status.id);
+    }
     if json {
         say_json(&status.members)?;
         return Ok(ExitCode::SUCCESS);

@@ -3,6 +3,7 @@
 //! What it runs here ends with its standard input, whose other end the test holds: so it ends with the test, however
 //! that ends. (`exec 3<&0`: a shell gives what it starts in the background another input.)
 
+mod backup;
 mod clock_jumps;
 mod family;
 mod input;
