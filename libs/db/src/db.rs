@@ -158,6 +158,10 @@ impl Db {
                 Err(error) if is_retryable(&error) => error,
                 result => return result,
             };
+            // SQLite itself reports contention only after a long wait for another process.
+            if self.engine() == Engine::Sqlite && error.as_database_error().is_some() {
+                self.note_refusal();
+            }
             if !attempts.again().await {
                 return Err(error);
             }

@@ -30,6 +30,7 @@ use tokio::{
 use crate::{
     errors::{out_of_date, timed_out},
     primary::{Primary, ServerId},
+    sqlite::Files,
 };
 
 /// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.
@@ -67,8 +68,8 @@ type Opening<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
 
 /// How an open connection is tested before it is lent.
 pub(crate) enum Check<C> {
-    /// A file cannot close a connection.
-    Never,
+    /// A file cannot close a connection, but it can be deleted.
+    Files(Arc<Files>),
     PingAfterPause,
     /// Each time, this function must say that the server accepts writes.
     Always(fn(&mut C) -> BoxFuture<'_, sqlx::Result<bool>>),
@@ -116,13 +117,14 @@ pub struct Lent<C: Connection> {
 
 impl<C: Connection> Pool<C> {
     /// Creates a pool for a file.
-    pub(crate) fn local(options: C::Options, connections_max: u32) -> Arc<Self>
+    pub(crate) fn local(options: C::Options, connections_max: u32, files: Arc<Files>) -> Arc<Self>
     where
         C: 'static,
     {
-        Self::new(connections_max, Check::Never, Arc::default(), move || {
-            let options = options.clone();
+        Self::new(connections_max, Check::Files(files.clone()), Arc::default(), move || {
+            let (options, files) = (options.clone(), files.clone());
             Box::pin(async move {
+                files.check()?;
                 Ok(Opened { connection: options.connect().await?, is_makeshift: false, primary: None })
             })
         })
@@ -150,6 +152,9 @@ impl<C: Connection> Pool<C> {
     pub async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
+        if let Check::Files(files) = &self.check {
+            files.check_if_due()?;
+        }
         let (connection, primary, expires, uses) = match self.take_idle().await {
             Some(Idle { connection, primary, expires, uses, .. }) => (connection, primary, expires, uses),
             None => {
@@ -186,7 +191,7 @@ impl<C: Connection> Pool<C> {
                     Err(_) => idle_for < REMEMBERED_FOR,
                 }
             }
-            Check::PingAfterPause | Check::Never => true,
+            Check::PingAfterPause | Check::Files(_) => true,
         }
     }
 

@@ -9,29 +9,40 @@
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
 mod agreement;
+mod files;
 mod path;
 mod room;
 
 use std::{
     collections::BTreeMap,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use anyhow::{Context as _, ensure};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sqlx::{ConnectOptions as _, Connection as _, migrate::Migrator};
 use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
+use tokio::time::timeout;
 
 pub(crate) use self::agreement::FileLocks;
+pub(crate) use self::files::Files;
+use self::files::{FileId, id_of};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
-use crate::{errors::cannot_write, migrate, pool::Pool, tx::SqliteTx, writer::Writer};
+use crate::{
+    errors::{cannot_write, timed_out},
+    migrate,
+    pool::Pool,
+    tx::SqliteTx,
+    writer::Writer,
+};
 
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a check of readiness waits for that lock, after a write has failed.
+const LOCK_TRIAL_MAX: Duration = Duration::from_secs(1);
 /// Rows that a reader's thread may fetch before its caller takes them. With a full buffer, each further row wakes the thread.
 /// But each value is allocated on that thread and freed on another, which was slower with thousands of rows ahead.
 const ROWS_AHEAD: usize = 128;
@@ -47,7 +58,7 @@ pub struct SqliteDb {
     path: PathBuf,
     readers: Arc<Pool<SqliteConnection>>,
     /// `None` once closed.
-    writer: Mutex<Option<Arc<Writer>>>,
+    shared: Mutex<Option<Arc<Shared>>>,
 }
 
 impl SqliteDb {
@@ -62,7 +73,6 @@ impl SqliteDb {
         }
         let options = SqliteConnectOptions::new()
             .filename(uri_of(&path))
-            .create_if_missing(true)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
             // On macOS, a plain sync leaves the data in the drive's cache, where a power failure loses it.
@@ -72,17 +82,17 @@ impl SqliteDb {
 
         let lock = lock_for_migration(&path).await?;
         // With foreign keys, dropping a table would search for references to each of its rows.
-        let mut migrating = options.clone().foreign_keys(false).connect().await?;
+        let mut migrating = options.clone().create_if_missing(true).foreign_keys(false).connect().await?;
         let migrated = migrate::run(&mut migrating, migrator).await;
         migrating.close().await?;
         migrated?;
+        let shared = Shared::of(&path, &options).await?;
         drop(lock);
 
-        let writer = writer_of(&path, options.clone())?;
         // Not `read_only`: such a connection cannot recover a log that a killed process left behind.
-        let readers =
-            Pool::local(options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD), READERS_MAX);
-        Ok(Self { path, readers, writer: Mutex::new(Some(writer)) })
+        let reading = options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD);
+        let readers = Pool::local(reading, READERS_MAX, shared.files.clone());
+        Ok(Self { path, readers, shared: Mutex::new(Some(shared)) })
     }
 
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
@@ -112,7 +122,7 @@ impl SqliteDb {
 
     /// Begins a transaction. A single statement shares one with others.
     pub(crate) async fn begin(&self, is_single: bool) -> sqlx::Result<SqliteTx> {
-        let writer = self.writer().as_deref().cloned().ok_or(sqlx::Error::PoolClosed)?;
+        let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?;
         Ok(match is_single {
             true => SqliteTx::Shared(writer),
             false => {
@@ -121,16 +131,20 @@ impl SqliteDb {
         })
     }
 
-    /// Checks that the file can be read, and that its disk has room.
+    /// Checks that the file is in its place and can be read, and that its disk has room.
+    /// After a refused write, it also tries the write lock.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         crate::__read!(self, c => sqlx::query("select 1").execute(c).await)?;
-        let writer = self.writer().as_ref().ok_or(sqlx::Error::PoolClosed)?.connection.clone();
+        let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?.connection;
         let (path, has_refused) = (self.path.clone(), writer.has_refused());
         let checked = tokio::task::spawn_blocking(move || room::check(&path, has_refused)).await;
         checked
             .map_err(|_| sqlx::Error::WorkerCrashed)?
             .map_err(|error| cannot_write(format!("its disk accepts no more data: {error}")))?;
         if has_refused {
+            let trial =
+                timeout(LOCK_TRIAL_MAX, async { writer.begin("begin immediate").await?.end(false).await });
+            trial.await.map_err(|_| timed_out("another process holds the write lock of its file"))??;
             writer.set_refused(false);
         }
         Ok(())
@@ -138,24 +152,27 @@ impl SqliteDb {
 
     /// Notes that a write was refused, for all instances of this process.
     pub(crate) fn note_refusal(&self) {
-        if let Some(writer) = self.writer().as_ref() {
+        if let Some(writer) = self.writer() {
             writer.connection.set_refused(true);
         }
     }
 
     pub(crate) async fn close(&self) {
         self.readers.close().await;
-        let Some(writer) = self.writer().take() else { return };
-        let connection = writer.connection.clone();
-        match Arc::into_inner(writer) {
-            Some(_) => connection.close().await,
+        let Some(shared) = self.shared.lock().take() else { return };
+        let connection = shared.writer.connection.clone();
+        match Arc::into_inner(shared) {
+            Some(Shared { anchor, .. }) => {
+                connection.close().await;
+                _ = anchor.into_inner().close().await;
+            }
             // Other instances still write. Waits for the transactions that began before.
             None => drop(connection.lend().await.map(|lent| lent.end(true))),
         }
     }
 
-    fn writer(&self) -> MutexGuard<'_, Option<Arc<Writer>>> {
-        self.writer.lock()
+    fn writer(&self) -> Option<Writer> {
+        self.shared.lock().as_ref().map(|shared| shared.writer.clone())
     }
 }
 
@@ -187,19 +204,40 @@ async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
     .context("the thread that waited for the migration lock has failed")?
 }
 
-/// Returns the writer of the file at `path`, which all instances in this process share.
-fn writer_of(path: &Path, options: SqliteConnectOptions) -> anyhow::Result<Arc<Writer>> {
-    /// By device and inode: a file that was deleted and created again is another one.
-    static WRITERS: Mutex<BTreeMap<(u64, u64), Weak<Writer>>> = Mutex::new(BTreeMap::new());
+/// What all instances in this process share of one file.
+#[derive(Debug)]
+struct Shared {
+    writer: Writer,
+    files: Arc<Files>,
+    /// Stays open and unused, so that the files remain the same while the pools close connections.
+    anchor: Mutex<SqliteConnection>,
+}
 
-    let file = path.metadata().with_context(|| format!("cannot read {}", path.display()))?;
-    let mut writers = WRITERS.lock();
-    writers.retain(|_, writer| writer.strong_count() > 0);
-    let file = (file.dev(), file.ino());
-    if let Some(writer) = writers.get(&file).and_then(Weak::upgrade) {
-        return Ok(writer);
+impl Shared {
+    async fn of(path: &Path, options: &SqliteConnectOptions) -> anyhow::Result<Arc<Self>> {
+        /// By device and inode: a file that was deleted and created again is another one.
+        static ALL: Mutex<BTreeMap<FileId, Weak<Shared>>> = Mutex::new(BTreeMap::new());
+
+        let cannot_read = || format!("cannot read {}", path.display());
+        let mut anchor = options.connect().await?;
+        // The first read creates the log.
+        sqlx::query("select count(*) from sqlite_schema").execute(&mut anchor).await?;
+        let id = id_of(path).with_context(cannot_read)?;
+        let existing = {
+            let mut all = ALL.lock();
+            all.retain(|_, shared| shared.strong_count() > 0);
+            match all.get(&id).and_then(Weak::upgrade) {
+                Some(existing) => existing,
+                None => {
+                    let files = Arc::new(Files::of(path).with_context(cannot_read)?);
+                    let writer = Writer::start(Pool::local(options.clone(), 1, files.clone()));
+                    let shared = Arc::new(Self { writer, files, anchor: Mutex::new(anchor) });
+                    all.insert(id, Arc::downgrade(&shared));
+                    return Ok(shared);
+                }
+            }
+        };
+        anchor.close().await?;
+        Ok(existing)
     }
-    let writer = Arc::new(Writer::start(Pool::local(options, 1)));
-    writers.insert(file, Arc::downgrade(&writer));
-    Ok(writer)
 }

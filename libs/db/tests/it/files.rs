@@ -1,10 +1,13 @@
-//! Which file a SQLite URL names.
+//! Which file a SQLite URL names, and what happens if that file disappears.
 
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _, path::Path, time::Duration};
 
-use service_db::{Db, sqlite_url, with_reader};
+use service_db::{Db, is_retryable, sqlite_url, with_reader};
+use sqlx::Connection as _;
+use sqlx_sqlite::SqliteConnection;
+use testkit::eventually;
 
-use crate::support::{MIGRATIONS, New, connect, owners, refusal};
+use crate::support::{MIGRATIONS, New, SOON, connect, owners, refusal};
 
 #[tokio::test]
 async fn a_url_names_its_file_as_it_is_written_up_to_the_query() {
@@ -55,4 +58,65 @@ async fn a_commit_empties_the_cache_of_the_drive_also_on_macos() {
         let value = with_reader!(&db, c => sqlx::query_scalar::<_, i64>(pragma).fetch_one(c).await);
         assert_eq!(value.unwrap(), wanted, "{pragma}");
     }
+}
+
+#[tokio::test]
+async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_check_says_why() {
+    fn replace(folder: &Path) {
+        fs::write(folder.join("other"), "").unwrap();
+        fs::rename(folder.join("other"), folder.join("a.db")).unwrap();
+    }
+    let damages: [(fn(&Path), _); 6] = [
+        (|folder| fs::remove_dir_all(folder).unwrap(), "a.db was deleted"),
+        (|folder| fs::rename(folder, folder.with_extension("old")).unwrap(), "a.db was deleted or moved"),
+        (|folder| fs::remove_file(folder.join("a.db")).unwrap(), "a.db was deleted"),
+        (|folder| fs::remove_file(folder.join("a.db-wal")).unwrap(), "a.db-wal was deleted"),
+        (|folder| fs::remove_file(folder.join("a.db-shm")).unwrap(), "a.db-shm was deleted"),
+        (replace, "a.db was replaced"),
+    ];
+    for (damage, why) in damages {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("data");
+        let db = connect(&sqlite_url(&folder.join("a.db"))).await;
+        New::of("ana", 1).insert(&db).await.unwrap();
+        damage(&folder);
+        let error = eventually(SOON, why, async || db.ping().await.err()).await;
+        assert!(error.to_string().contains(why), "{error}");
+        let refused = New::of("ben", 1).insert(&db).await.unwrap_err();
+        assert!(is_retryable(&refused), "nothing was written: {refused}");
+        db.write(async |tx| Ok(tx.commit(()))).await.unwrap_err();
+        db.close().await;
+    }
+}
+
+#[tokio::test]
+async fn connections_that_close_after_errors_and_a_symbolic_link_are_no_lost_file() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("real.db"), "").unwrap();
+    std::os::unix::fs::symlink("real.db", dir.path().join("a.db")).unwrap();
+    let db = connect(&sqlite_url(&dir.path().join("a.db"))).await;
+    New::of("ana", 1).insert(&db).await.unwrap();
+    let passes = testkit::found_within(Duration::from_millis(300), async || {
+        with_reader!(&db, c => sqlx::query("wrong").execute(c).await.map(drop)).unwrap_err();
+        New::of("ana", 1).insert(&db).await.unwrap_err();
+        db.ping().await.err()
+    });
+    assert!(passes.await.is_none());
+}
+
+#[tokio::test]
+async fn while_another_process_holds_the_write_lock_a_failed_write_fails_the_check() {
+    let file = testkit::sqlite();
+    let db = connect(file.url()).await;
+    let mut browser = SqliteConnection::connect(file.url()).await.unwrap();
+    sqlx::query("begin immediate").execute(&mut browser).await.unwrap();
+    let ana = New::of("ana", 1);
+    let unready = eventually(SOON, "the check to fail", async || db.ping().await.err());
+    let error = tokio::select! {
+        error = unready => error,
+        written = ana.insert(&db) => panic!("the check has passed until the write ended: {written:?}"),
+    };
+    assert!(error.to_string().contains("another process holds the write lock"), "{error}");
+    browser.close().await.unwrap();
+    eventually(SOON, "the check to pass", async || db.ping().await.ok()).await;
 }

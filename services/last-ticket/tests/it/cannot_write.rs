@@ -136,3 +136,38 @@ async fn a_shop_whose_files_cannot_grow_is_not_ready() {
     }
     eventually(SOON, "not ready", async || (door.get("/readyz").await.status == 503).then_some(())).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let (door, _shop) = (Door::at(&ports), program::start(dir.path(), &ports).await);
+    let event = door.event("deleted", 10).await;
+    buy(&door, &event, "before", "raft").await.is(201);
+    let files = dir.path().read_dir().unwrap().map(|file| file.unwrap().path());
+    files.filter(|path| path.is_file()).for_each(|file| std::fs::remove_file(file).unwrap());
+
+    all_answer(&door, 503).await;
+    buy(&door, &event, "after", "raft").await.problem(503, "database-busy");
+    let checks = send(door.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
+    assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shop_whose_folder_is_emptied_or_removed_exits_and_says_why() {
+    for keeps_folder in [true, false] {
+        let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+        let (data, log) = (dir.path().join("data"), dir.path().join("log"));
+        let mut command = testkit::command("sh");
+        let shop = program::command(&data, &ports);
+        command.args(["-c", r#"exec "$@" 2>"$0""#]).arg(&log);
+        command.arg(shop.as_std().get_program()).args(shop.as_std().get_args());
+        let mut shop = program::spawn(command, &ports).await;
+        std::fs::remove_dir_all(&data).unwrap();
+        if keeps_folder {
+            std::fs::create_dir(&data).unwrap();
+        }
+        assert_eq!(shop.wait(SOON).await.code(), Some(1));
+        let log = std::fs::read_to_string(log).unwrap();
+        assert!(log.lines().last().unwrap().contains("deleted, emptied or replaced"), "{log}");
+    }
+}
