@@ -22,9 +22,9 @@ const PUBLIC_URL_ADVICE: &str = "If you came through your own tunnel or proxy, r
 /// The host names by which clients may call a service.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Hosts {
-    /// Host names by which clients call this service, comma-separated; localhost and IP addresses always work
-    /// [default: none]
-    #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES")]
+    /// Host names by which clients call this service, comma-separated; *.example.org allows all names below
+    /// example.org; localhost and IP addresses always work [default: none]
+    #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES", value_parser = read_name)]
     allowed_hosts: Vec<String>,
 
     /// Whether the service has the flag `--public-url`, which the refusal of an unknown name then advises.
@@ -99,7 +99,7 @@ impl Hosts {
         let literal = host.trim_start_matches('[').trim_end_matches(']');
         host.eq_ignore_ascii_case("localhost")
             || literal.parse::<IpAddr>().is_ok()
-            || self.allowed_hosts.iter().any(|allowed| host_of(allowed).eq_ignore_ascii_case(host))
+            || self.allowed_hosts.iter().any(|allowed| matches(host_of(allowed), host))
     }
 }
 
@@ -110,6 +110,27 @@ pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response
     match &why.detail {
         Some(detail) if is_page && why.slug == "unknown-host" => (why.status, detail.clone()).into_response(),
         _ => problem::complete(why.into_response(), path),
+    }
+}
+
+/// Refuses a pattern that would match nothing, or everything.
+fn read_name(typed: &str) -> Result<String, &'static str> {
+    let name = host_of(typed);
+    let domain = name.strip_prefix("*.").or_else(|| name.strip_prefix('.'));
+    match domain == Some("") || domain.unwrap_or(name).contains('*') {
+        true => Err("write whole names, or *.example.org for all names below a domain"),
+        false => Ok(typed.to_owned()),
+    }
+}
+
+/// `*.a.example` matches the names below that domain. `.a.example` also matches the domain itself,
+/// as in Django, which reads the same variable.
+fn matches(allowed: &str, host: &str) -> bool {
+    let (allowed, host) = (allowed.to_ascii_lowercase(), host.to_ascii_lowercase());
+    match allowed.strip_prefix('*') {
+        Some(ending) => ending.starts_with('.') && host.ends_with(ending),
+        None if allowed.starts_with('.') => format!(".{host}").ends_with(&allowed),
+        None => host == allowed,
     }
 }
 
@@ -185,6 +206,19 @@ mod tests {
                 Hosts { allowed_hosts: vec![typed.to_owned()], ..Hosts::default() }.allows("shop.example"),
                 "{typed}"
             );
+        }
+    }
+
+    #[test]
+    fn a_pattern_matches_the_names_below_its_domain_or_is_refused() {
+        let hosts = ["a.t.example", "A.b.T.example", "t.example", "evilt.example", "a.t.example.evil"];
+        for (typed, allowed) in [("*.t.example", 2), ("https://*.T.example/", 2), (".t.example", 3)] {
+            let pattern = Hosts { allowed_hosts: vec![read_name(typed).unwrap()], ..Hosts::default() };
+            let matched: Vec<_> = hosts.into_iter().filter(|host| pattern.allows(host)).collect();
+            assert_eq!(matched, hosts[..allowed], "{typed}");
+        }
+        for wrong in ["*", "*.", ".", "*t.example", "a-*.example", "*.*.example"] {
+            assert!(read_name(wrong).is_err(), "{wrong}");
         }
     }
 

@@ -103,11 +103,7 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
         public_url.map_or(config.listen.to_string(), str::to_owned)
     );
     for name in config.hosts.names() {
-        if name.contains('*') || name.starts_with('.') {
-            tracing::warn!(
-                "the allowed host {name} matches nothing, because only whole names are compared. For a tunnel, use --public-url"
-            );
-        } else if !has_token {
+        if !has_token {
             tracing::warn!(
                 "everyone who reaches the shop as {name} can act as its presenter. To require the presenter's token, \
                  use --public-url instead of --allowed-hosts"

@@ -69,10 +69,12 @@ async fn without_a_public_url_the_errors_and_warnings_advise_it() {
     assert_eq!(problem["detail"], page);
     assert!(page.contains(&format!("--public-url {URL}")) && !page.contains("--allowed-hosts"), "{page}");
 
+    send(door.request(Method::GET, "/healthz").header("host", "abc.tunnel.example")).await.is(200);
     let proxied = door.request(Method::GET, "/v1/presenter").header("x-forwarded-for", "192.0.2.7");
     send(proxied.header("host", "shop.example")).await.is(204);
     let warnings = shop.warnings_until("a request came through a tunnel").await;
-    for words in ["as shop.example can act as its presenter", "*.tunnel.example matches nothing"] {
+    for words in ["as shop.example can act as its presenter", "as *.tunnel.example can act as its presenter"]
+    {
         assert!(warnings.contains(words), "{warnings}");
     }
 }
