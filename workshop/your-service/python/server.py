@@ -116,6 +116,8 @@ def main() -> None:
         help="stop the process once, just before it writes this buyer's ticket; `kill -CONT` continues it",
     )
     args = flags.parse_args()
+    if args.database in ("", ":memory:"):  # SQLite would forget all tickets at the exit
+        flags.error("--database needs the name of a file")
     try:
         locks = None
         if args.lock is not None:
