@@ -172,6 +172,12 @@ impl Peer {
         &self.inner.instances
     }
 
+    /// Checks that an instance of this service answers, ready or not. The error begins with the name of the service.
+    pub(crate) async fn reach(&self) -> Result<(), String> {
+        let Inner { name, instances, http, .. } = &*self.inner;
+        instances.reach(name, http).await.map_err(|why| format!("{name} ({why})"))
+    }
+
     /// Prepares a `GET` request.
     #[track_caller]
     pub fn get(&self, path: impl Into<String>) -> Call<'_> {

@@ -81,6 +81,12 @@ impl HttpService {
         self
     }
 
+    /// Names a service that this one calls. `/readyz` remarks if it cannot be reached, and still says "ready".
+    pub fn calls(mut self, peer: crate::Peer) -> Self {
+        self.checks.peers.push(peer);
+        self
+    }
+
     /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and work.
     pub fn samples<F, Fut>(mut self, read: F) -> Self
     where
@@ -131,7 +137,7 @@ impl HttpService {
         let beside = Router::new()
             .route("/healthz", get(move || async move { Json(alive) }))
             .route(identity::PATH, identity::route(name, &instance))
-            .route("/readyz", get(move || async move { checks.run().await }))
+            .route("/readyz", get(move || async move { checks.run(name).await }))
             .route("/metrics", get(move || async move { scrape(&metrics).await }))
             .route(
                 "/openapi.json",

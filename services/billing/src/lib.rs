@@ -81,6 +81,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .faults(payments.faults.clone())
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
         .ready_if("locks", guards.clone(), Guards::ready)
+        .calls(payments.gateway.clone())
         .with_long_bodies(&["/v1/captures", "/v1/audit-records"])
         .router(http::routes().with_state(state).split_for_parts());
 

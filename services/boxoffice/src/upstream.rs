@@ -86,7 +86,7 @@ impl Upstream {
     pub(crate) fn view(&self) -> ServiceView {
         ServiceView {
             name: self.name.to_owned(),
-            instances: self.backends().iter().map(|backend| backend.view()).collect(),
+            instances: self.backends().iter().map(|backend| backend.view_as(self.name)).collect(),
             detail: self.peer.instances().why_none(),
         }
     }

@@ -113,6 +113,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .faults(checkout.faults.clone())
         .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
         .ready_if("locks", checkout.guards.clone(), Guards::ready)
+        .calls(checkout.inventory.clone())
+        .calls(checkout.billing.clone())
         .router(http::routes().with_state(checkout.clone()).split_for_parts());
 
     // A purchase can wait longer for a lock than a claim is valid. One statement renews all claims of this process, because a

@@ -11,8 +11,9 @@ use tokio::time::sleep;
 
 use super::search::Known;
 use super::{Instance, Status};
-use crate::health::{CHECK_TIMEOUT, STOPPING};
-use crate::outgoing::Outgoing;
+use crate::health::{CHECK_TIMEOUT, Remarks, STOPPING};
+use crate::input::without_password;
+use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
 
 /// The pause between the checks of a serving instance.
@@ -21,6 +22,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_WHILE_SICK: Duration = Duration::from_millis(200);
 /// Longer than an instance waits for its dependencies. So one whose database hangs is unready, and not silent.
 const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
+
+/// Shorter than the checks of its callers wait for this instance itself.
+const REACH_WITHIN: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped. The sick instances have their own loop, so that they do not delay the checks of the others.
 pub(super) async fn run(known: watch::Receiver<Known>, http: reqwest::Client) {
@@ -49,10 +53,28 @@ pub(super) async fn check_where(
 }
 
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
-    match instance.send(http, &Outgoing::get("/readyz"), TIMEOUT).await.map(|response| read(&response)) {
-        Ok((status, reason)) => instance.change_health(|health| health.note_check(status, reason)),
+    match instance.send(http, &Outgoing::get("/readyz"), TIMEOUT).await {
+        Ok(response) => instance.change_health(|health| {
+            let (status, reason) = read(&response);
+            health.note_check(status, reason);
+            health.remarks = serde_json::from_slice(response.body()).unwrap_or_default();
+        }),
         Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
     }
+}
+
+/// Asks `/healthz`, which depends on no further service.
+pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
+    let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
+        Ok(response) => match serde_json::from_slice(response.body()).unwrap_or_default() {
+            Remarks { service: Some(other), .. } if other != service => format!("it is {other}"),
+            _ if response.status().is_success() => return Ok(()),
+            _ => format!("it responded {}", response.status()),
+        },
+        Err(NoResponse::NotSent(why) | NoResponse::Lost(why)) => why,
+        Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
+    };
+    Err(format!("{}: {why}", without_password(instance.url())))
 }
 
 fn read(response: &Response<Bytes>) -> (Status, Option<String>) {

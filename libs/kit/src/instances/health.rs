@@ -4,6 +4,7 @@
 
 use std::time::{Duration, Instant};
 
+use crate::health::Remarks;
 use crate::outgoing::NoResponse;
 
 /// Longer than [`DRAIN`](crate::server::DRAIN), so an instance that has closed its port can still finish its requests.
@@ -34,6 +35,8 @@ pub(super) struct Health {
     pub(super) status: Status,
     /// Why the instance is not serving.
     pub(super) reason: Option<String>,
+    /// From the last check that was answered.
+    pub(super) remarks: Remarks,
     /// When the last response came, to a check or to any other request.
     answered_at: Instant,
     /// Checks without a response since then.
@@ -42,7 +45,7 @@ pub(super) struct Health {
 
 impl Health {
     pub(super) fn new(status: Status, now: Instant) -> Self {
-        Self { status, reason: None, answered_at: now, missed_checks: 0 }
+        Self { status, reason: None, remarks: Remarks::default(), answered_at: now, missed_checks: 0 }
     }
 
     /// Records a response to any request.

@@ -69,6 +69,15 @@ impl Instance {
         self.health.lock().reason.clone()
     }
 
+    /// Returns why an instance that is ready cannot do the work of `service`, as of its last check.
+    pub fn hindrance(&self, service: &str) -> Option<String> {
+        let remarks = &self.health.lock().remarks;
+        match &remarks.service {
+            Some(other) if other != service => Some(format!("it is {other}, so this URL is wrong")),
+            _ => remarks.cannot_reach.as_ref().map(|peer| format!("it cannot reach {peer}")),
+        }
+    }
+
     pub(super) fn change_health(&self, change: impl FnOnce(&mut Health)) {
         let mut health = self.health.lock();
         let from = health.status;

@@ -25,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use futures::future::select_ok;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -94,6 +95,15 @@ impl Instances {
     /// Asks all instances once whether they are ready, and updates their [`Status`].
     pub async fn check(&self, http: &reqwest::Client) {
         checks::check_where(&self.list(), http, |_| true).await;
+    }
+
+    /// Succeeds as soon as one instance says that it belongs to `service`. Changes no [`Status`].
+    pub(crate) async fn reach(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
+        let all = self.list();
+        if all.is_empty() {
+            return Err(self.why_none().unwrap_or_default());
+        }
+        select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http)))).await.map(drop)
     }
 
     pub(crate) fn configured_urls(&self) -> &[String] {

@@ -1,6 +1,7 @@
 //! The instances and their health: the body of `GET /v1/topology`. And the locks that the page shows.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use lock_api::{ClusterStatus, Lock, Role};
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,7 @@ pub(crate) struct InstanceView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) instance: Option<String>,
     pub(crate) health: Health,
-    /// Why the instance is not up.
+    /// Why the instance is not up, or why it cannot sell although it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
 }
@@ -135,6 +136,18 @@ impl Topology {
             None => format!("no instance of {} is ready", service.name),
         };
         let mut missing: Vec<_> = down.map(describe).collect();
+        // Such an instance gets its share of the purchases, and fails them.
+        let hindered = self.services.iter().filter_map(|service| {
+            let mut up = service.instances.iter().filter(|instance| instance.health == Health::Up);
+            up.find_map(|it| {
+                Some(format!("{} at {} cannot sell: {}", service.name, it.url, it.detail.as_ref()?))
+            })
+        });
+        missing.extend(hindered);
+        let statuses = self.cluster.nodes.iter().filter_map(|node| node.status.as_ref());
+        if statuses.filter_map(|status| status.cluster_id).collect::<BTreeSet<_>>().len() > 1 {
+            missing.push("the lock URLs name members of different clusters".to_owned());
+        }
         if self.cluster.leader.is_none() {
             let why = self.cluster.nodes.iter().find_map(|node| node.instance.detail.as_deref());
             let why = why.map_or_else(String::new, |why| format!(" ({why})"));
@@ -203,6 +216,20 @@ mod tests {
         topology.services = vec![service(&[Health::Down, Health::Unready])];
         topology.cluster.leader = None;
         assert_eq!(topology.missing().len(), 2);
+    }
+
+    #[test]
+    fn members_of_two_clusters_cannot_sell() {
+        for (ids, missing) in [([Some(1), Some(1)], 0), ([Some(1), None], 0), ([Some(1), Some(2)], 1)] {
+            let mut nodes = vec![node(1, "leader", 1, Some(1)), node(2, "follower", 1, Some(1))];
+            for (node, id) in nodes.iter_mut().zip(ids) {
+                node.status.as_mut().expect("a status").cluster_id =
+                    id.map(|id| format!("{id:032}").parse().expect("an id"));
+            }
+            let up = InstanceView { url: "u".into(), instance: None, health: Health::Up, detail: None };
+            let services = vec![ServiceView { name: "billing".into(), instances: vec![up], detail: None }];
+            assert_eq!(Topology { services, cluster: ClusterView::of(nodes) }.missing().len(), missing);
+        }
     }
 
     #[test]

@@ -78,4 +78,10 @@ impl Backend {
         let instance = self.instance.name().map(str::to_owned);
         InstanceView { url: self.url().to_owned(), instance, health, detail: self.instance.reason() }
     }
+
+    /// The same for an instance of `service`. It also says why an instance that is up cannot sell.
+    pub(crate) fn view_as(&self, service: &str) -> InstanceView {
+        let view = self.view();
+        InstanceView { detail: view.detail.or_else(|| self.instance.hindrance(service)), ..view }
+    }
 }

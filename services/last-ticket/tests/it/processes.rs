@@ -26,6 +26,30 @@ async fn three_services_are_the_lock_cluster_and_none_runs_without_its_member() 
     assert_eq!(programs.run_without_lock_data(2).await.code(), Some(1), "a refused member stops its service");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
+    let mut programs = Programs::start(Wiring::Embedded).await;
+    let url = |port: u16| format!("http://127.0.0.1:{port}");
+    let (unused, billing) = (url(testkit::free_ports(1)[0]), url(programs.door.ports().billing[0]));
+    for (name, flag, wrong, why) in [
+        (("checkout", 2), "--inventory-urls", &unused, "it cannot reach inventory"),
+        (("checkout", 2), "--inventory-urls", &billing, "it is billing"),
+        (("billing", 2), "--gateway-urls", &unused, "it cannot reach gateway"),
+        (("boxoffice", 1), "--checkout-urls", &billing, "it is billing, so this URL is wrong"),
+    ] {
+        programs.restart_with(name, flag, wrong).await;
+        eventually(READY_WITHIN, why, async || {
+            let answer = programs.door.get("/readyz").await;
+            (answer.status == 503 && answer.body["checks"]["suite"]["detail"].as_str()?.contains(why))
+                .then_some(())
+        })
+        .await;
+        programs.kill(name).await;
+        programs.restart(name).await;
+        programs.wait_ready(("boxoffice", 1)).await;
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_service_has_as_many_worker_threads_as_it_was_given() {

@@ -95,6 +95,20 @@ impl Programs {
         self.running.insert(name, program);
     }
 
+    /// Kills one, and starts it again with another value for one of its flags.
+    pub(crate) async fn restart_with(&mut self, name: Name, flag: &str, value: &str) {
+        self.kill(name).await;
+        let usual = self.command(name);
+        let usual = usual.as_std();
+        let mut args: Vec<_> = usual.get_args().collect();
+        let at = args.iter().position(|arg| *arg == flag).expect("one of its flags");
+        args[at + 1] = value.as_ref();
+        let mut command = testkit::command(usual.get_program());
+        command.args(args).envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        self.running.insert(name, Program::spawn(name.0, command).unwrap());
+        self.running.get_mut(&name).unwrap().ready(READY_WITHIN).await;
+    }
+
     /// `kill -9`.
     pub(crate) async fn kill(&mut self, name: Name) {
         let mut program = self.running.remove(&name).expect("it runs");
