@@ -60,6 +60,8 @@ fn attack(users: usize, report_files: &[String], transaction: Transaction) -> Re
     config.iterations = Some(1);
     config.increase_rate = Some("1000000".to_owned());
     config.report_file = report_files.to_vec();
+    // A page that is rendered from the JSON report needs this data for its charts.
+    config.report_graph_data = !report_files.is_empty();
     config.no_metrics = report_files.is_empty();
     config.no_transaction_metrics = true;
     config.no_scenario_metrics = true;

@@ -53,6 +53,7 @@ mod threshold;
 mod transfer;
 mod vu;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -60,11 +61,23 @@ pub use args::RunArgs;
 pub use failure::{Exit, Failure};
 pub use http::{Hook, Request};
 pub use life_cycle::Outcome;
+pub use summary::ThresholdResult;
 
 /// Runs a script, and blocks until it has ended. Setting `interrupted` stops it as Ctrl-C stops k6.
 pub fn run(args: RunArgs, hook: Option<Arc<dyn Hook>>, interrupted: &AtomicBool) -> Outcome {
+    run_with(args, hook, interrupted, |_| Ok(()))
+}
+
+/// Like [`run`], but calls `after_init` when the init code has run for the first time, also if it has failed. `after_init` gets
+/// the files that the script has opened, which are not read again. Its error ends the test.
+pub fn run_with(
+    args: RunArgs,
+    hook: Option<Arc<dyn Hook>>,
+    interrupted: &AtomicBool,
+    after_init: impl FnOnce(&[PathBuf]) -> Result<(), Failure> + Send + 'static,
+) -> Outcome {
     let test = Arc::new(test::Test::new(args, hook));
-    let outcome = test.spawn(life_cycle::run).and_then(|thread| {
+    let outcome = test.spawn(|test| life_cycle::run(test, after_init)).and_then(|thread| {
         monitor::watch(&test, interrupted, || thread.is_finished());
         test::join(thread)
     });

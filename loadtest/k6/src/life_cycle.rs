@@ -2,6 +2,7 @@
 //!
 //! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -28,10 +29,19 @@ pub struct Outcome {
     pub summary: String,
     /// Iterations that threw an exception or were interrupted.
     pub broken_iterations: u64,
+    /// The verdict on each threshold.
+    pub thresholds: Vec<summary::ThresholdResult>,
+    /// What `--summary-export` writes. `None` if the test has no summary.
+    pub export: Option<serde_json::Value>,
 }
 
-pub(crate) fn run(test: &Arc<Test>) -> Result<Outcome, Failure> {
-    let options = script::load(Vu::new(test, 0, OnStop::Interrupt), read_options)?;
+pub(crate) fn run(
+    test: &Arc<Test>,
+    after_init: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
+) -> Result<Outcome, Failure> {
+    let options = script::load(Vu::new(test, 0, OnStop::Interrupt), read_options);
+    after_init(&test.sources.opened())?;
+    let options = options?;
     let options = test.options.get_or_init(|| options);
     let vus = schedule::assign(&options.scenarios);
     let vus_max = count_vus(test, vus.len())?;
@@ -160,9 +170,8 @@ fn call_phase<'js>(
     result.map_err(|ended| ended.into_failure(&script.vu, late))
 }
 
-fn summarize(test: &Arc<Test>, verdicts: &[Verdict]) -> String {
-    let data = summary::data(test, verdicts);
-    let custom = if test.options().has_handle_summary { handle_summary(test, &data) } else { Ok(None) };
+fn summarize(test: &Arc<Test>, data: &serde_json::Value, verdicts: &[Verdict]) -> String {
+    let custom = if test.options().has_handle_summary { handle_summary(test, data) } else { Ok(None) };
     let custom = custom.inspect_err(|failure| test.log("ERRO", &failure.message)).unwrap_or_default();
     summary::write(test, data, verdicts, custom)
 }
@@ -171,7 +180,12 @@ fn judge(test: &Arc<Test>) -> Outcome {
     let thresholds = test.options().thresholds.iter();
     let verdicts: Vec<_> =
         thresholds.map(|rule| rule.judge(&mut test.metrics.lock(), test.elapsed())).collect();
-    let summary = if test.args.no_summary { String::new() } else { summarize(test, &verdicts) };
+    let data = summary::data(test, &verdicts);
+    let thresholds = verdicts.iter().map(|verdict| summary::ThresholdResult::of(&data, verdict)).collect();
+    let (summary, export) = match test.args.no_summary {
+        true => (String::new(), None),
+        false => (summarize(test, &data, &verdicts), Some(summary::export(&data))),
+    };
 
     let missed: Vec<_> = verdicts.iter().filter(|verdict| !verdict.is_met).map(ToString::to_string).collect();
     if test.is_marked_failed.load(Relaxed) {
@@ -181,5 +195,5 @@ fn judge(test: &Arc<Test>) -> Outcome {
         test.stop(Exit::Thresholds.because(format!("thresholds missed: {}", missed.join(", "))));
     }
     let broken_iterations = test.counts.thrown.load(Relaxed) + test.counts.interrupted.load(Relaxed);
-    Outcome { failure: test.check().err(), summary, broken_iterations }
+    Outcome { failure: test.check().err(), summary, broken_iterations, thresholds, export }
 }

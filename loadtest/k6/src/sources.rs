@@ -58,6 +58,11 @@ impl Sources {
         Ok(data[path].clone())
     }
 
+    /// Returns the files that the script has opened so far.
+    pub(crate) fn opened(&self) -> Vec<PathBuf> {
+        self.data.lock().keys().map(PathBuf::from).collect()
+    }
+
     /// Returns `file:line` of the last of these words, found one after the other. The engine keeps no position for an import
     /// or for the key of an object. If the script computes a word, the result is the place of the word before it.
     pub(crate) fn locate(&self, words: &[impl AsRef<str>]) -> String {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-pub(super) fn export(data: &Value) -> String {
+pub(crate) fn export(data: &Value) -> Value {
     let metrics = members(&data["metrics"]).map(|(name, metric)| {
         let is_rate = metric["type"] == "rate";
         let mut values: Value = members(&metric["values"])
@@ -21,7 +21,7 @@ pub(super) fn export(data: &Value) -> String {
             export[name] = member.clone();
         }
     }
-    format!("{export:#}\n")
+    export
 }
 
 /// Replaces the lists of groups and checks with objects.

@@ -9,13 +9,39 @@ use std::path::Path;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
-use self::json::export;
+pub(crate) use self::json::export;
 use crate::metrics::{Kind, Metrics, Series, Stat, ms};
 use crate::test::Test;
 use crate::threshold::Verdict;
 
 /// The content for each destination: `stdout`, `stderr` or a file.
 pub(crate) type Outputs = Vec<(String, Vec<u8>)>;
+
+/// The verdict on a threshold at the end of a test.
+#[derive(Debug, Clone)]
+pub struct ThresholdResult {
+    /// The metric and the condition, such as `http_req_duration: p(95)<500`.
+    pub rule: String,
+    /// The measured value with its unit, or `no samples`.
+    pub observed: String,
+    /// The measured value. `None` if the metric has no samples.
+    pub value: Option<f64>,
+    /// The verdict of k6, which also judges a metric without samples.
+    pub is_met: bool,
+}
+
+impl ThresholdResult {
+    pub(crate) fn of(data: &Value, verdict: &Verdict) -> Self {
+        let metric = &data["metrics"][&verdict.series];
+        let value = verdict.has_samples.then_some(verdict.value);
+        Self {
+            rule: format!("{}: {}", verdict.series, verdict.threshold.source),
+            observed: value.map_or("no samples".to_owned(), |value| text::amount(data, metric, value)),
+            value,
+            is_met: verdict.is_met,
+        }
+    }
+}
 
 pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     let mut metrics = test.metrics.lock();
@@ -55,14 +81,14 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
 
 /// Writes the files, and returns the text for the standard output. As in k6, a file that cannot be written does not
 /// change the verdict.
-pub(crate) fn write(test: &Test, data: Value, verdicts: &[Verdict], custom: Option<Outputs>) -> String {
+pub(crate) fn write(test: &Test, data: &Value, verdicts: &[Verdict], custom: Option<Outputs>) -> String {
     let save = |path: &Path, content: &[u8]| {
         if let Err(error) = std::fs::write(path, content) {
             test.log("ERRO", format!("cannot write the summary to {}: {error}", path.display()));
         }
     };
-    meetings::warnings(&data).into_iter().for_each(|warning| test.warn(warning));
-    let mut stdout = if custom.is_none() { text::summary(&data, verdicts) } else { String::new() };
+    meetings::warnings(data).into_iter().for_each(|warning| test.warn(warning));
+    let mut stdout = if custom.is_none() { text::summary(data, verdicts) } else { String::new() };
     for (destination, content) in custom.unwrap_or_default() {
         match destination.as_str() {
             "stdout" | "/dev/stdout" => stdout += &String::from_utf8_lossy(&content),
@@ -71,8 +97,8 @@ pub(crate) fn write(test: &Test, data: Value, verdicts: &[Verdict], custom: Opti
         }
     }
     match &test.args.summary_export {
-        Some(path) if path == "stdout" || path == "/dev/stdout" => stdout += &export(&data),
-        Some(path) => save(path, export(&data).as_bytes()),
+        Some(path) if path == "stdout" || path == "/dev/stdout" => stdout += &format!("{:#}\n", export(data)),
+        Some(path) => save(path, format!("{:#}\n", export(data)).as_bytes()),
         None => {}
     }
     stdout

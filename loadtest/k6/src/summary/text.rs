@@ -26,10 +26,11 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict]) -> String {
     }
     for verdicts in verdicts.chunk_by(|a, b| a.series == b.series) {
         text += &format!("\n    {}\n", verdicts[0].series);
-        for Verdict { threshold, series, value, is_met, .. } in verdicts {
+        for Verdict { threshold, series, value, has_samples, is_met } in verdicts {
             let value = amount(data, &data["metrics"][series], *value);
-            text +=
-                &format!("    {} '{}' {}={value}\n", mark(*is_met), threshold.source, threshold.stat_name);
+            let remark = if *has_samples { "" } else { " (no samples)" };
+            let (source, stat) = (&threshold.source, &threshold.stat_name);
+            text += &format!("    {} '{source}' {stat}={value}{remark}\n", mark(*is_met));
         }
     }
     text += &meetings::text(data);
@@ -136,7 +137,7 @@ fn values(data: &Value, metric: &Value) -> String {
 }
 
 /// Formats a value in the unit of its metric.
-fn amount(data: &Value, metric: &Value, value: f64) -> String {
+pub(super) fn amount(data: &Value, metric: &Value, value: f64) -> String {
     match metric["contains"].as_str() {
         // Rounded down, so that 100% means all.
         _ if metric["type"] == "rate" => format!("{:.2}%", (value * 10_000.0 + 1e-9).floor() / 100.0),
