@@ -53,7 +53,7 @@ impl Rounds<'_> {
             scenario: plans::scenario(experiment, args),
             differs: experiment.differs(),
             same: plans::same(experiment, args),
-            sides: sides.into_iter().map(Side::judge).collect(),
+            sides: sides.into_iter().map(|side| side.judge(experiment)).collect(),
             failover,
         };
         Ok((report, timelines))
@@ -156,9 +156,21 @@ fn why_unavailable(error: ShopError) -> Result<String, ShopError> {
     }
 }
 
+/// Whether a round had more buyers than seats, but too few of them were served to test the protection.
+fn lacks_answers(round: &RoundReport) -> bool {
+    round.buyers > round.capacity && round.unserved > 0 && round.sold + round.sold_out <= round.capacity
+}
+
 impl Side {
-    fn judge(self) -> SideReport {
+    fn judge(self, experiment: Experiment) -> SideReport {
         let mut result = judge::strategy(self.plan.strategy, self.rounds);
+        let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
+        if is_clean && experiment.is_about_seats() && result.rounds.iter().all(lacks_answers) {
+            result.verdict = StrategyVerdict::Unknown;
+            result.reason =
+                "so many buyers were not served that the seats were enough, and none could be oversold"
+                    .to_owned();
+        }
         match (self.unavailable, result.verdict) {
             (None, _) | (_, StrategyVerdict::Fail) => {}
             (Some(why), StrategyVerdict::Skipped) => result.reason = why,
