@@ -195,7 +195,7 @@ pub(crate) async fn run(mut config: GooseConfiguration, scenario: Scenario) -> a
 }
 
 /// Returns the reason of an error, which goose's own messages leave out.
-fn explain(error: GooseError) -> anyhow::Error {
+pub(crate) fn explain(error: GooseError) -> anyhow::Error {
     match error {
         GooseError::InvalidOption { detail, .. }
         | GooseError::InvalidHost { detail, .. }

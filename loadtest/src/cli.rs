@@ -20,12 +20,13 @@ use crate::parse::{self, list, strategies};
 
 const EXIT_HELP: &str = "\
 Exit status (`loadtest run` has those of k6):
-  0  all promises were kept. Damage is expected where a protection is missing,
+  0  no promise was broken. Damage is expected where a protection is missing,
      as with `none`, or with `raft-unfenced` and a paused holder
   1  a promise was broken
-  2  unknown: records or answers are missing, or nothing was tested
+  2  unknown: records or answers are missing, or the buyers did not compete
   3  wrong usage, a problem of the environment, or the run was cut short
-  4  a threshold was missed";
+  4  a threshold was missed
+`loadtest throughput` only measures, and checks no promise.";
 
 /// Sends concurrent buyers to a shop, and counts oversold seats and double charges.
 #[derive(Debug, Parser)]

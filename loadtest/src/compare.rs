@@ -7,15 +7,18 @@ mod meter;
 mod rounds;
 mod scripted;
 
+use std::path::Path;
+
 use anyhow::Context as _;
-use buyers::{StrategyReport, judge};
 use kit_output::{errln, out};
 use service_kit::Machine;
 use ticketing_types::plural;
 
 use self::meter::Meter;
 use self::rounds::Rounds;
+use crate::claim::Claim;
 use crate::cli::CompareArgs;
+use crate::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::experiment::Experiment;
 use crate::plans;
 use crate::report::{self, Comparison, Profiles};
@@ -28,6 +31,12 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
     if let Some(script) = &args.script {
         return scripted::run(args, script).await;
     }
+    let mut claim = Claim::begin(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
+    let status = compare(args, &mut claim).await;
+    claim.settle_error(status)
+}
+
+async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
     let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
@@ -62,41 +71,31 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
         strategies,
         timelines,
     };
-    let summary = report::summary(&comparison.experiments);
-    if is_brief {
-        let [_, page] = report::save(&comparison, &args.out)?;
-        out!(
-            "\n{}\nCharts: {}. For more figures, add --details.\n",
-            summary.trim_start_matches('\n'),
-            page.display()
-        );
-    } else {
-        report::write(&comparison, &args.out)?;
-        let Comparison { version, machine, profiles, .. } = &comparison;
-        out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
-        out!("{}{summary}", report::wrap(&comparison.settings, 0));
-    }
-    Ok(exit_status(&comparison, args))
+    let conclusion = comparison.conclude(args.max_p99_ms);
+    claim.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
+    print(&comparison, &conclusion, &args.out, is_brief);
+    Ok(conclusion.status())
 }
 
-fn exit_status(comparison: &Comparison, args: &CompareArgs) -> u8 {
-    let sides = |wanted: fn(Experiment) -> bool| {
-        let experiments = comparison.experiments.iter().filter(move |experiment| wanted(experiment.name));
-        experiments
-            .flat_map(|experiment| &experiment.sides)
-            .map(|side| side.result.clone())
-            .collect::<Vec<_>>()
-    };
-    // The other experiments cause retries on purpose. Their latency counts only in a run without the last tickets.
-    let timed = match &comparison.strategies {
-        strategies if strategies.is_empty() => &sides(|name| !name.is_staged()),
-        strategies => strategies,
-    };
-    let too_slow = args.max_p99_ms.is_some_and(|max_ms| timed.iter().any(|side| misses_p99(side, max_ms)));
-    if too_slow {
-        errln!("too slow: on at least one side, fewer than 99 of 100 buyers were served within --max-p99-ms");
+fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, is_brief: bool) {
+    let (summary, result) = (report::summary(&comparison.experiments), conclusion.text());
+    let files = report::files(folder).map(|file| file.path.display().to_string());
+    if is_brief {
+        let [_, page] = files;
+        let summary = summary.trim_start_matches('\n');
+        out!("\n{summary}\n{result}Charts: {page}. For more figures, add --details.\n");
+        return;
     }
-    judge::exit_status(&sides(|_| true), too_slow)
+    files.iter().for_each(|file| errln!("wrote {file}"));
+    let Comparison { version, machine, profiles, settings, .. } = comparison;
+    out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
+    out!("{}", report::wrap(settings, 0));
+    // The last lines are the ones that get read: the table, unless the run has a problem.
+    if conclusion.verdict.is_problem() {
+        out!("{summary}\n{result}");
+    } else {
+        out!("{result}{summary}");
+    }
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {
@@ -128,9 +127,4 @@ fn settings(args: &CompareArgs, target: &str) -> String {
         text += &format!(", payment keys: {key}");
     }
     text + if rounds > 1 { ". Counts are lowest–highest, times and speeds are medians." } else { "." }
-}
-
-/// Whether the median round needed longer than this to serve 99 of 100 buyers, or did not serve that many.
-fn misses_p99(side: &StrategyReport, max_ms: f64) -> bool {
-    !side.rounds.is_empty() && side.medians.served_within_ms.p99.is_none_or(|ms| ms > max_ms)
 }

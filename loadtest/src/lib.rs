@@ -11,19 +11,25 @@
 //! | [`sale`] | a steady arrival of buyers |
 //! | [`throughput`] | purchases per second of one or two `last-ticket` programs |
 //! | [`report`] | the tables, `report.json` and `report.html` |
+//! | `goose_report` | the reports of goose, with the conclusion |
+//! | `claim` | the report files of a run, from its start to its end |
 //! | `plans` | the sides of each experiment, and the one setting in which they differ |
 //! | [`target`] | the shop that is measured |
 //! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
 //! | [`cli`] | the flags |
 //! | `script` | the TOML script of a sale |
 //! | `threshold` | a limit that a sale must keep |
+//! | `conclusion` | the one result of a run, which the exit status, the terminal and the reports show |
 //! | [`experiment`] | the experiments, and what each one tests |
 //! | `parse`, `quiet` | read the values of flags, and filter the lines of goose |
 
 mod attack;
+mod claim;
 pub mod cli;
 pub mod compare;
+mod conclusion;
 pub mod experiment;
+mod goose_report;
 mod parse;
 mod plans;
 mod quiet;

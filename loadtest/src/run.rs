@@ -1,19 +1,25 @@
 //! `loadtest run`: runs a k6 script, and ends as k6 does.
 
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, mpsc};
 
-use goose_k6::{Exit, RunArgs};
+use goose::config::GooseConfiguration;
+use goose_k6::{Exit, Failure, Outcome, RunArgs};
 use kit_output::{errln, out};
 use kit_text::input::without_password;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
+use tokio::runtime::Builder;
 
+use crate::claim::{self, Claim, Format, ReportFile};
+use crate::conclusion::{Check, Conclusion, State};
+use crate::goose_report::GooseReports;
 use crate::quiet::Quiet;
 
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
 /// process.
-pub fn run(args: RunArgs) -> anyhow::Result<u8> {
+pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
@@ -23,14 +29,91 @@ pub fn run(args: RunArgs) -> anyhow::Result<u8> {
     }
     kit_output::watch_signals()?;
     name_inherited_url(&args);
+
+    let mut goose = GooseConfiguration::default();
+    goose.report_file = std::mem::take(&mut args.report_file);
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let reports = runtime.block_on(GooseReports::take_over(&mut goose))?;
+    args.report_file = goose.report_file;
+    let export = take_export(&mut args);
+    let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
+    // A script that does not exist is a typing error, which must not destroy a report.
+    if args.script != Path::new("-") && !args.script.exists() {
+        files.clear();
+    }
+    let (outcome, claim) = run_script(args, &interrupted, files)?;
+    let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
+    // Without a claim, the files cannot be written, and the failure says so.
+    let Some(mut claim) = claim else { return Ok(status) };
+    let written = runtime.block_on(report(outcome, status, &reports, &mut claim));
+    claim.settle_error(written).map(|()| status)
+}
+
+/// Runs the script, and prints its summary and its failure.
+fn run_script(
+    args: RunArgs,
+    interrupted: &AtomicBool,
+    mut files: Vec<ReportFile>,
+) -> anyhow::Result<(Outcome, Option<Claim>)> {
+    // The init code may open the report of the previous run as its baseline, so the claim begins after it.
+    let (claimed, claim) = mpsc::channel();
+    let begin = move |opened: &[PathBuf]| {
+        files.iter_mut().for_each(|file| opened.iter().for_each(|path| file.keep_if_it_is(path)));
+        let claim = Claim::begin(files, Exit::Other as u8);
+        let claim = claim.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
+        let _ = claimed.send(claim);
+        Ok(())
+    };
     // A program may read the JSON that `handleSummary` writes to the standard output.
     let quiet = Quiet::begin()?;
-    let outcome = goose_k6::run(args, None, &interrupted);
+    let outcome = goose_k6::run_with(args, None, interrupted, begin);
     drop(quiet);
     out!("{}", outcome.summary);
-    let Some(failure) = outcome.failure else { return Ok(0) };
-    errln!("loadtest: {}", failure.message);
-    Ok(failure.exit as u8)
+    if let Some(failure) = &outcome.failure {
+        errln!("loadtest: {}", failure.message);
+    }
+    Ok((outcome, claim.try_recv().ok()))
+}
+
+/// Writes the reports of goose, and then the export.
+async fn report(
+    outcome: Outcome,
+    status: u8,
+    reports: &GooseReports,
+    claim: &mut Claim,
+) -> anyhow::Result<()> {
+    let conclusion = Conclusion::of_script(status, checks(&outcome));
+    let mut contents = reports.render(&conclusion).await?;
+    contents.push(outcome.export.map(|export| claim::with_result(export, &conclusion)));
+    claim.write(&conclusion, contents)
+}
+
+/// Returns a check for each threshold of a script, and last one for a failure that these do not explain.
+pub(crate) fn checks(outcome: &Outcome) -> Vec<Check> {
+    let thresholds = outcome.thresholds.iter().map(|it| {
+        let verdict = match (it.is_met, it.value) {
+            (false, _) => State::Fail,
+            (true, Some(_)) => State::Pass,
+            // k6 accepts this, but it proves nothing.
+            (true, None) => State::Untested,
+        };
+        Check::threshold(it.rule.clone(), verdict, it.observed.clone(), it.value)
+    });
+    let end = outcome.failure.as_ref().and_then(|failure| match failure.exit {
+        Exit::Thresholds if outcome.thresholds.iter().any(|it| !it.is_met) => None,
+        Exit::Thresholds | Exit::MarkedFailed => Some(Check::end(State::Fail, &failure.message)),
+        _ => Some(Check::end(State::Incomplete, &failure.message)),
+    });
+    thresholds.chain(end).collect()
+}
+
+/// Takes `--summary-export` out of the flags, because the export gets the conclusion.
+fn take_export(args: &mut RunArgs) -> Option<ReportFile> {
+    let path = args.summary_export.take()?;
+    let path = if path == Path::new("stdout") { "/dev/stdout".into() } else { path };
+    let file = ReportFile::new(path, Format::Export);
+    // `--no-summary` creates no export, but it must not leave that of an earlier run either.
+    (!args.no_summary || (file.path.exists() && !file.is_stream())).then_some(file)
 }
 
 /// Most scripts send their load to `BASE_URL`, and the shell may have this variable for another project.

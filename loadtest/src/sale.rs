@@ -1,11 +1,12 @@
 //! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
 //!
 //! The schedule, the logs and the reports are options of goose. Each goose user buys a ticket, waits for about a second, and comes back as another buyer.
-//! After goose's metrics come the audit of all events and the verdict, as in `loadtest compare`.
+//! After goose's metrics come the audit of all events and the conclusion. The reports are written last, so that they have both.
 
 mod schedule;
 mod signals;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -21,7 +22,10 @@ use ticketing_types::plural;
 
 use self::signals::Signals;
 use crate::attack::{self, Purchases};
+use crate::claim::Claim;
 use crate::cli::SaleArgs;
+use crate::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::goose_report::GooseReports;
 use crate::quiet::Quiet;
 use crate::report::Profiles;
 use crate::script::Script;
@@ -31,6 +35,15 @@ use crate::{parse, report};
 
 /// Between the purchases of a user.
 const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1500)];
+
+const CUT_SHORT: &str = "the sale was stopped before its end";
+
+/// The checked flags and script of a sale.
+struct Settings {
+    config: GooseConfiguration,
+    plan: Plan,
+    thresholds: Vec<Threshold>,
+}
 
 /// What all users share.
 struct Sale {
@@ -58,19 +71,43 @@ pub async fn run(args: SaleArgs) -> anyhow::Result<u8> {
     tokio::select! {
         biased;
         () = signals.interruption(&next_buyer) => bail!("interrupted"),
-        status = sell_and_audit(args, Arc::clone(&next_buyer)) => status,
+        status = check_and_sell(args, Arc::clone(&next_buyer)) => status,
     }
 }
 
-async fn sell_and_audit(mut args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyhow::Result<u8> {
+async fn check_and_sell(args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyhow::Result<u8> {
     let goose = &args.goose;
-    if goose.list || goose.scenarios_list || goose.version || goose.render_report.is_some() {
-        // With these options goose sends no buyer, so it needs no shop.
+    // With these options goose sends no buyer, so it needs no shop.
+    if goose.list || goose.scenarios_list || goose.version {
         let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
         return attack::run(args.goose, buyer(nothing)).await.map(|_| 0);
     }
-    let script = args.script.as_deref().map(Script::read).transpose()?;
-    let mut config = schedule::apply(args.goose, script.as_ref())?;
+    if let Some(source) = &goose.render_report {
+        return GooseReports::render_again(goose.clone(), Path::new(source)).await.map(|()| 0);
+    }
+    // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in a script does.
+    let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
+        Err(error) if args.script.as_deref().is_some_and(Path::exists) => (None, Err(error)),
+        script => (script?, Ok(())),
+    };
+    let mut settings = settings(&args, script)?;
+    let reports = GooseReports::take_over(&mut settings.config).await?;
+    let mut claim = Claim::begin(reports.files.clone(), EXIT_INCOMPLETE)?;
+    claim.settle_error(readable)?;
+    let status = async {
+        let conclusion = sell_and_audit(args, settings, next_buyer).await?;
+        claim.write(&conclusion, reports.render(&conclusion).await?)?;
+        reports.files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
+        out!("\n{}", conclusion.text());
+        ensure!(conclusion.verdict != State::Incomplete, CUT_SHORT);
+        Ok(conclusion.status())
+    }
+    .await;
+    claim.settle_error(status)
+}
+
+fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
+    let mut config = schedule::apply(args.goose.clone(), script.as_ref())?;
     // A missed threshold does not end the sale, so that the audit sees all of it.
     config.no_threshold_abort = true;
     let mut plan = Plan {
@@ -89,6 +126,15 @@ async fn sell_and_audit(mut args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyho
         thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
     }
     config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
+    Ok(Settings { config, plan, thresholds })
+}
+
+/// Sends the buyers, and prints the metrics and the audit.
+async fn sell_and_audit(
+    mut args: SaleArgs,
+    Settings { mut config, plan, thresholds }: Settings,
+    next_buyer: Arc<AtomicU32>,
+) -> anyhow::Result<Conclusion> {
     args.shop.target = args.shop.target.or(config.host.take());
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
@@ -109,9 +155,7 @@ async fn sell_and_audit(mut args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyho
     };
     let report = judge::round(&round::play(&target.shop, &plan, &Progress::default(), send_buyers).await?);
 
-    let failed = metrics.thresholds.iter().filter(|rule| !rule.passed);
-    let mut missed: Vec<_> = failed.map(|rule| format!("{}, it was {}", rule.rule, rule.observed)).collect();
-    missed.extend(thresholds.iter().filter_map(|threshold| threshold.missed_by(&report)));
+    let mut checks: Vec<_> = thresholds.iter().map(|it| it.check(&metrics.thresholds, &report)).collect();
     let is_cut_short = is_cut_short(&metrics, planned_buyers, report.buyers as usize);
     let money = report.charge_strategy.unwrap_or(plan.charge_strategy());
     let strategies = [judge::strategy(args.strategy, vec![report])];
@@ -123,12 +167,10 @@ async fn sell_and_audit(mut args: SaleArgs, next_buyer: Arc<AtomicU32>) -> anyho
         target.name
     );
     outln!("{profiles}");
-    for threshold in &missed {
-        outln!("threshold missed: {threshold}");
-    }
-    let status = judge::exit_status(&strategies, !missed.is_empty());
-    ensure!(status != 0 || !is_cut_short, "the sale was stopped before its end");
-    Ok(status)
+    let [side] = &strategies;
+    checks.push(Check::audit(format!("audit ({})", side.name), side.verdict.into(), side.reason.clone()));
+    checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
+    Ok(Conclusion::of_shop(&strategies, checks))
 }
 
 /// Runs goose, and prints its metrics at the end. It prints them itself only if an option asks for them earlier.
@@ -142,11 +184,14 @@ async fn run_and_print_metrics(
     }
     let is_wanted = !config.no_metrics && !config.no_print_metrics;
     let quiet = Quiet::begin()?;
-    let metrics = attack::run(config, scenario).await?;
+    let mut metrics = attack::run(config, scenario).await?;
     drop(quiet);
+    // goose knows only some of the thresholds. The conclusion shows all of them.
+    let thresholds = std::mem::take(&mut metrics.thresholds);
     if is_wanted {
         out!("{metrics}");
     }
+    metrics.thresholds = thresholds;
     Ok(metrics)
 }
 

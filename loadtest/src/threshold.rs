@@ -1,12 +1,15 @@
 //! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
 //!
 //! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the counts of the
-//! audit are judged here.
+//! audit are judged here. Each threshold becomes one check of the conclusion.
 
 use buyers::RoundReport;
+use goose::threshold::ThresholdResult;
 use goose_k6::condition::{self, Operator};
 use serde::Deserialize;
+use ticketing_types::audit::Verdict;
 
+use crate::conclusion::{Check, State};
 use crate::parse;
 
 /// The numbers of the audit that a threshold can name.
@@ -24,8 +27,8 @@ const COUNTS: [Count; 4] = [
 pub(crate) enum Threshold {
     /// A rule on a count of the audit.
     Count(Count, Operator, i64),
-    /// A rule on latencies or errors, in the words of goose.
-    Goose(String),
+    /// A rule on latencies or errors: in the words of goose, and as the reports show it.
+    Goose { rule: String, shown: String },
 }
 
 impl TryFrom<String> for Threshold {
@@ -35,7 +38,7 @@ impl TryFrom<String> for Threshold {
             let counts = COUNTS.map(|count| count.0).join(", ");
             format!(
                 "`{text:.60}` is not a threshold: write `oversold == 0` (the counts are {counts}), \
-                 `p99 < 500` (milliseconds) or `error-rate < 1` (percent)"
+                 `p99 < 500` (milliseconds), `error-rate < 1` (percent) or `error-rate == 0`"
             )
         })
     }
@@ -43,38 +46,76 @@ impl TryFrom<String> for Threshold {
 
 impl Threshold {
     fn parse(text: &str) -> Option<Self> {
-        let of_goose =
-            |rule: String| rule.parse::<goose::threshold::Threshold>().is_ok().then_some(Self::Goose(rule));
         let (name, operator, value) = condition::parse(text)?;
         // k6 writes `p(95)`.
-        let name = name.to_lowercase().replace(['(', ')'], "").replace('-', "_");
+        let name = name.to_lowercase().replace(['(', ')'], "").replace(['-', ' '], "_");
         if let Some(count) = COUNTS.into_iter().find(|count| count.0 == name) {
             return Some(Self::Count(count, operator, value.parse().ok()?));
         }
-        let start = format!("{} {}", name.replace('_', "-"), operator.symbol);
-        of_goose(text.to_owned())
-            .or_else(|| of_goose(format!("{start} {value}")))
-            .or_else(|| of_goose(format!("{start} {}ms", parse::milliseconds(value).ok()?)))
+        // goose can limit a rule to one request: `p95 < 500 for POST /v1/purchases`.
+        let (value, request) = value.split_at(value.find(" for ").unwrap_or(value.len()));
+        let value = value.replace(' ', "");
+        let is_zero = value.trim_end_matches('%').parse() == Ok(0.0);
+        let name = match name.as_str() {
+            "error_rate" | "errorrate" => "error-rate",
+            // With any other limit, a reader could not tell a number of errors from a rate.
+            "errors" if is_zero => "error-rate",
+            "med" | "median" => "p50",
+            "mean" | "average" => "avg",
+            name => name,
+        };
+        // goose has no `==`. No measurement is negative, so at 0 another operator means the same.
+        let symbol = match operator.symbol {
+            "=" | "==" | "===" if is_zero => "<=",
+            "!=" if is_zero => ">",
+            symbol => symbol,
+        };
+        let in_ms = parse::milliseconds(&value).map(|ms| format!("{name} {symbol} {ms}ms{request}"));
+        let spellings = [text.trim().to_owned(), format!("{name} {symbol} {value}{request}")];
+        let mut spellings = spellings.into_iter().chain(in_ms);
+        let rule = spellings.find(|rule| rule.parse::<goose::threshold::Threshold>().is_ok())?;
+        let shown = if symbol == operator.symbol { rule.clone() } else { text.trim().to_owned() };
+        Some(Self::Goose { rule, shown })
     }
 
     /// Returns the rule if goose judges it.
     pub(crate) fn rule_of_goose(&self) -> Option<String> {
         match self {
-            Self::Goose(rule) => Some(rule.clone()),
+            Self::Goose { rule, .. } => Some(rule.clone()),
             Self::Count(..) => None,
         }
     }
 
-    /// Returns the threshold and the real number, if the report misses it. Without an audit, there is no number.
-    pub(crate) fn missed_by(&self, report: &RoundReport) -> Option<String> {
+    /// Judges the threshold by the results of goose, or by the audit. Without its number, it is unknown.
+    pub(crate) fn check(&self, of_goose: &[ThresholdResult], report: &RoundReport) -> Check {
+        let verdict = |holds| if holds { State::Pass } else { State::Fail };
+        let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
         match self {
-            _ if !report.is_counted() => None,
-            Self::Count((name, of), operator, limit) if !operator.holds(of(report) as f64, *limit as f64) => {
-                Some(format!("{name} {} {limit}, it was {}", operator.symbol, of(report)))
+            Self::Count((name, of), operator, limit) => {
+                let (rule, count) = (format!("{name} {} {limit}", operator.symbol), of(report) as f64);
+                if !is_counted(name, report) {
+                    return unknown(rule, "the audit could not count");
+                }
+                let holds = operator.holds(count, *limit as f64);
+                Check::threshold(rule, verdict(holds), count.to_string(), Some(count))
             }
-            _ => None,
+            Self::Goose { rule, shown } => {
+                let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
+                    return unknown(shown.clone(), "goose has not judged it");
+                };
+                // goose rounds one error in 100,000 requests to 0%.
+                let is_rounded = result.observed == "0%" && result.value > Some(0.0);
+                let observed = if is_rounded { "above 0%" } else { &result.observed };
+                Check::threshold(shown.clone(), verdict(result.passed), observed.to_owned(), result.value)
+            }
         }
     }
+}
+
+/// Whether the audit knows a count. `undersold` belongs to the promise I10, which needs more records than the others.
+fn is_counted(name: &str, report: &RoundReport) -> bool {
+    let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
+    report.is_counted() && (name != "undersold" || knows_refusals)
 }
 
 #[cfg(test)]
@@ -91,12 +132,21 @@ mod tests {
             Threshold::parse("Sold >=5"),
             Some(Threshold::Count(("sold", _), Operator { symbol: ">=", .. }, 5))
         ));
-        for (typed, rule) in
-            [("p(95)<500", "p95 < 500"), ("max<1m30s", "max < 90000ms"), ("error_rate<1%", "error-rate < 1%")]
-        {
+        for (typed, rule) in [
+            ("p(95)<500", "p95 < 500"),
+            ("max<1m30s", "max < 90000ms"),
+            ("error_rate<1%", "error-rate < 1%"),
+            ("error-rate == 0", "error-rate <= 0"),
+            ("Error rate = 0.0 %", "error-rate <= 0.0%"),
+            ("errors===0", "error-rate <= 0"),
+            ("error-rate != 0", "error-rate > 0"),
+            ("median < 1.5 s", "p50 < 1.5s"),
+            ("error-rate==0 for POST /v1/purchases", "error-rate <= 0 for POST /v1/purchases"),
+        ] {
             assert_eq!(Threshold::parse(typed).expect(typed).rule_of_goose().expect(typed), rule);
         }
-        for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s"] {
+        for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s", "error-rate == 5", "errors < 5"]
+        {
             assert!(Threshold::parse(wrong).is_none(), "{wrong}");
         }
     }

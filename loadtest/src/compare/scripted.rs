@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use buyers::judge::Promises;
 use buyers::{Plan, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge};
 use clap::Parser as _;
@@ -25,7 +25,9 @@ use ticketing_types::plural;
 
 use self::traffic::Traffic;
 use self::verdict::Added;
+use crate::claim::{Claim, Format, ReportFile};
 use crate::cli::CompareArgs;
+use crate::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::quiet::Quiet;
 use crate::report;
 use crate::target::Target;
@@ -43,6 +45,9 @@ struct Run {
     /// Whether the script has passed its own thresholds.
     script_passed: bool,
     notes: Vec<String>,
+    checks: Vec<Check>,
+    /// The conclusion of all runs together, without their checks.
+    result: Option<Conclusion>,
 }
 
 pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
@@ -51,6 +56,13 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
         script.extension().is_none_or(|kind| kind != "toml"),
         "a TOML script is for `loadtest sale --script`"
     );
+    let file = args.out.join("script.json");
+    let mut claim = Claim::begin(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
+    let status = compare(args, script, &file, &mut claim).await;
+    claim.settle_error(status)
+}
+
+async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Claim) -> anyhow::Result<u8> {
     let (mut runs, mut strategies) = (Vec::new(), args.strategies.clone());
     for round in 1..=args.rounds {
         for &strategy in &strategies {
@@ -70,16 +82,17 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
         }
     };
     out!("{}", report::wrap(&money, 0));
-    let file = args.out.join("script.json");
-    std::fs::write(&file, serde_json::to_vec_pretty(&runs)?)
-        .with_context(|| format!("cannot write {}", file.display()))?;
-    outln!("The audits are in {}.", file.display());
 
     let side =
         |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };
-    // A run that promises nothing is expected to miss a threshold on oversold seats.
-    let missed = runs.iter().any(|run| run.verdict == StrategyVerdict::Pass && !run.script_passed);
-    Ok(judge::exit_status(&runs.iter().map(side).collect::<Vec<_>>(), missed))
+    let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
+    let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
+    let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
+    runs.iter_mut().for_each(|run| run.result = Some(result.clone()));
+    claim.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
+    outln!("The audits are in {}.", file.display());
+    out!("\n{}", conclusion.text());
+    Ok(conclusion.status())
 }
 
 async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyhow::Result<Run> {
@@ -100,7 +113,9 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
                 audits_before: Vec::new(),
                 added: None,
                 script_passed: false,
+                checks: vec![Check::audit(format!("audit ({strategy})"), State::Skipped, detail.clone())],
                 notes: vec![detail],
+                result: None,
             });
         }
         probed => probed?,
@@ -133,11 +148,16 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     if added.double_charged > 0 && seen.risks_money {
         notes.push("purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any lock of inventory".to_owned());
     }
-    if added.sold > 0 && !seen.answers.have_overlapped {
+    let is_untested = added.sold > 0 && !seen.answers.have_overlapped;
+    if is_untested {
         notes.push(
             "no two purchases of one event have overlapped, so this run has not tested the lock: give each event more VUs".to_owned(),
         );
     }
+    let state =
+        if verdict == StrategyVerdict::Pass && is_untested { State::Untested } else { verdict.into() };
+    let observed = notes.first().map_or(verdict.name(), String::as_str);
+    let checks = checks(strategy, &outcome, Check::audit("audit".to_owned(), state, observed.to_owned()));
     let script_passed = outcome.failure.is_none();
     notes.extend(outcome.failure.map(|failure| failure.message));
     Ok(Run {
@@ -148,7 +168,22 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
         added: is_counted.then_some(added),
         script_passed,
         notes,
+        checks,
+        result: None,
     })
+}
+
+/// Returns the checks of the script and the audit, with the name of the strategy.
+fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
+    // Where a race has done its damage, the script is expected to miss a threshold on oversold seats.
+    let missed = if audit.verdict == State::Damage { State::Damage } else { State::Fail };
+    let of_script = crate::run::checks(outcome)
+        .into_iter()
+        .map(|check| if check.verdict == State::Fail { Check { verdict: missed, ..check } } else { check });
+    of_script
+        .chain([audit])
+        .map(|check| Check { rule: format!("{} ({strategy})", check.rule), ..check })
+        .collect()
 }
 
 /// Runs the script. Fails unless it has run to its end.
@@ -161,6 +196,8 @@ async fn play(
     // The variables of `loadtest run`, such as its limits, apply here too.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
+    // Each run would overwrite these files, and none of them would have the audit.
+    (run.report_file, run.summary_export) = (Vec::new(), None);
     let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
     let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
     run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();

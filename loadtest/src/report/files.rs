@@ -1,27 +1,40 @@
 //! Writes `report.json` and `report.html`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context as _;
 use kit_output::errln;
+use serde::Serialize;
 
 use super::comparison::Comparison;
 use super::html;
+use crate::claim::{self, Format, ReportFile};
+use crate::conclusion::Conclusion;
 
-/// Writes both files, and names them on the standard error.
+/// The content of `report.json`.
+#[derive(Serialize)]
+struct Report<'a> {
+    result: &'a Conclusion,
+    #[serde(flatten)]
+    comparison: &'a Comparison,
+}
+
+/// Writes both files of a comparison without thresholds, and names them on the standard error.
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
-    for path in save(comparison, folder)? {
-        errln!("wrote {}", path.display());
-    }
+    let (files, conclusion) = (files(folder), comparison.conclude(None));
+    claim::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
+    files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
     Ok(())
 }
 
-/// Writes both files, and returns the paths of the JSON and of the page.
-pub(crate) fn save(comparison: &Comparison, folder: &Path) -> anyhow::Result<[PathBuf; 2]> {
-    let json = serde_json::to_string_pretty(comparison).context("cannot write the report as JSON")?;
-    let paths = ["report.json", "report.html"].map(|name| folder.join(name));
-    for (path, text) in paths.iter().zip([json, html::page(comparison)]) {
-        std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(paths)
+/// Returns the JSON file and the page.
+pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
+    [("report.json", Format::Json), ("report.html", Format::Html)]
+        .map(|(name, format)| ReportFile::new(folder.join(name), format))
+}
+
+/// Returns what the [`files`] contain.
+pub(crate) fn contents(comparison: &Comparison, result: &Conclusion) -> anyhow::Result<[String; 2]> {
+    let json = serde_json::to_string_pretty(&Report { result, comparison });
+    Ok([json.context("cannot write the report as JSON")?, html::page(comparison, result)])
 }

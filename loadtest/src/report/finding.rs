@@ -8,23 +8,24 @@ use ticketing_types::{PaymentKey, Strategy, plural};
 
 use super::comparison::{ExperimentReport, SideReport};
 use super::text::wrap;
+use crate::conclusion::State;
 use crate::experiment::Experiment;
 
 /// The words for an experiment that has not passed, the most important first.
-const OUTCOMES: [(&str, &str); 3] = [
-    ("fail", "A protection that should work has failed."),
-    ("unknown", "This run cannot say."),
-    ("untested", "This run has not tested the protection."),
+const OUTCOMES: [(State, &str); 3] = [
+    (State::Fail, "A protection that should work has failed."),
+    (State::Unknown, "This run cannot say."),
+    (State::Untested, "This run has not tested the protection."),
 ];
 
 /// What an experiment has shown.
 pub(super) struct Finding {
-    /// `pass`, `skipped`, `damage` if no side has prevented it, or one of the [`OUTCOMES`].
-    pub(super) outcome: &'static str,
+    /// `Damage` means that no side has prevented it.
+    pub(super) outcome: State,
     /// The answer to the question, for the page.
     pub(super) answer: String,
     /// The same in a few words, for the terminal.
-    short: String,
+    pub(super) short: String,
 }
 
 /// Returns one line for an experiment. Below it follows why a side has failed, is unknown or was left out.
@@ -32,6 +33,7 @@ pub(crate) fn line(report: &ExperimentReport) -> String {
     const OUTCOME: usize = "untested  ".len();
     const NAME: usize = "delivered-twice  ".len();
     let Finding { outcome, short, .. } = report.finding();
+    let outcome = outcome.name();
     let mut text = wrap(&format!("{outcome:OUTCOME$}{:NAME$}{short}", report.name.name()), OUTCOME + NAME);
     let needs_reason = |side: &&SideReport| {
         matches!(
@@ -102,20 +104,22 @@ impl ExperimentReport {
         let cells: Vec<_> = self.sides.iter().map(|side| self.cell(side)).collect();
         if cells.iter().all(|cell| cell == "skipped") {
             let answer = "This experiment was left out, because the shop cannot run it.".to_owned();
-            return Finding { outcome: "skipped", answer, short: "the shop cannot run it".to_owned() };
+            return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
         }
         // A side can have counted damage in one round, and still be unknown.
         let has = |word: &str| {
             cells.iter().any(|cell| cell == word)
                 || self.sides.iter().any(|side| side.result.verdict.name() == word)
         };
-        let (outcome, sentence) = match (OUTCOMES.into_iter().find(|(word, _)| has(word)), self.lesson()) {
-            (Some(outcome), _) => outcome,
-            (None, Some((short, answer))) => return Finding { outcome: "pass", answer, short },
-            (None, None) => {
-                (if has("0") { "pass" } else { "damage" }, "These settings do not answer the whole question.")
-            }
-        };
+        let (outcome, sentence) =
+            match (OUTCOMES.into_iter().find(|(state, _)| has(state.name())), self.lesson()) {
+                (Some(outcome), _) => outcome,
+                (None, Some((short, answer))) => return Finding { outcome: State::Pass, answer, short },
+                (None, None) => (
+                    if has("0") { State::Pass } else { State::Damage },
+                    "These settings do not answer the whole question.",
+                ),
+            };
         let sides: Vec<_> =
             self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };

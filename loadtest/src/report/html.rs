@@ -13,12 +13,14 @@ use self::plots::Plot;
 use super::comparison::Comparison;
 use super::summary::Summary;
 use super::timeline::Timeline;
+use crate::conclusion::{Conclusion, Kind, State};
 use crate::experiment::Experiment;
 
 #[derive(Template)]
 #[template(path = "report.html")]
 struct Page<'a> {
     comparison: &'a Comparison,
+    banner: String,
     summary: Summary,
     sold: Chart,
     lock_price: Chart,
@@ -27,10 +29,12 @@ struct Page<'a> {
 }
 
 /// Returns the page.
-pub(super) fn page(comparison: &Comparison) -> String {
+pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let ran: Vec<_> = comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
     let page = Page {
         comparison,
+        // Each experiment has its own section, so the banner names only those that prevent a pass.
+        banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
         summary: Summary::of(&comparison.experiments),
         sold: Chart::sold(&ran),
         lock_price: Chart::lock_price(&ran),
@@ -58,7 +62,7 @@ mod tests {
 
     #[test]
     fn text_stays_text() {
-        let page = page(&Comparison {
+        let comparison = Comparison {
             version: "<script>".to_owned(),
             profiles: Profiles::with_shop("demo".to_owned()),
             machine: service_kit::Machine::describe(),
@@ -66,7 +70,8 @@ mod tests {
             experiments: Vec::new(),
             strategies: Vec::new(),
             timelines: Vec::new(),
-        });
-        assert_eq!((page.matches("<script").count(), page.matches("&#60;script").count()), (0, 2));
+        };
+        let page = page(&comparison, &Conclusion::incomplete(None, "<script>"));
+        assert_eq!((page.matches("<script").count(), page.matches("&#60;script").count()), (0, 3));
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `files` | writes `report.json`, with all numbers, and `report.html` |
 //! | `html` | the page |
+//! | `checks` | the conclusion, which decides the exit status |
 //! | `table` | the details, as text |
 //! | `finding` | the question and the answer of each experiment |
 //! | `summary` | the table with the main result |
@@ -11,6 +12,7 @@
 //! | `comparison` | the result |
 //! | `timeline`, `profiles` | two of its parts |
 
+mod checks;
 mod comparison;
 mod files;
 mod finding;
@@ -22,8 +24,8 @@ mod text;
 mod timeline;
 
 pub use comparison::{Comparison, ExperimentReport, SideReport};
-pub(crate) use files::save;
 pub use files::write;
+pub(crate) use files::{contents, files};
 pub(crate) use finding::line;
 pub use profiles::Profiles;
 pub use summary::summary;

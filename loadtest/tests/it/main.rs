@@ -13,6 +13,7 @@ mod leader;
 mod outputs;
 mod profiles;
 mod race;
+mod results;
 mod surroundings;
 
 use std::path::Path;

@@ -60,7 +60,8 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
         let (mut reader, both) = full_pipe().await;
         let run =
             start(&format!("{SMALL} --target {}", toy.base()), out.path(), both.try_clone().unwrap(), both);
-        written(&out.path().join("report.html")).await;
+        let page = || std::fs::read_to_string(out.path().join("report.html")).unwrap_or_default();
+        eventually(WITHIN, "the report", async || page().contains("</footer>").then_some(())).await;
         let mut text = String::new();
         if signal.is_none() {
             // A pager, whose user needs longer than the exit waits for a log.

@@ -117,11 +117,12 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
     let (finding, line) = (report.finding(), crate::report::line(report));
     let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
-    assert_eq!(finding.outcome == "fail", has(BrokenPromise), "{line}");
-    assert_eq!(finding.outcome == "unknown", is_unknown && !has(BrokenPromise), "{line}");
+    assert_eq!(finding.outcome.name() == "fail", has(BrokenPromise), "{line}");
+    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(BrokenPromise), "{line}");
     assert_eq!(line.contains("no round"), has(Skipped), "{line}");
     let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
-    let is_shown = finding.outcome == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
+    let is_shown =
+        finding.outcome.name() == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
     let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
     assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
     assert!(line.lines().all(|line| line.chars().count() <= 80), "{line}");
@@ -193,5 +194,6 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
 #[test]
 fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
     let threshold = crate::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
-    assert_eq!(threshold.missed_by(&round(Experiment::LastTickets, Unknown, 0, None)), None);
+    let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None));
+    assert_eq!((check.verdict.name(), check.value), ("unknown", None));
 }

@@ -30,7 +30,9 @@ async fn facts(program: &mut Command, script: &Path, flags: &str, status: i32) -
     // The init code runs a different number of times, so repeated lines count once.
     let mut facts: Facts =
         text.lines().filter_map(|line| Some(line.split_once(">> ")?.1.to_owned())).collect();
-    let Ok(summary) = std::fs::read_to_string(export.path()).unwrap().parse::<Value>() else { return facts };
+    // Without a summary, k6 writes nothing, and `loadtest` only its result.
+    let export = std::fs::read_to_string(export.path()).unwrap().parse::<Value>();
+    let Some(summary) = export.ok().filter(|export| export.get("metrics").is_some()) else { return facts };
     facts.extend(["root_group", "setup_data"].map(|part| format!("{part} {}", summary[part])));
     let metrics = summary["metrics"].as_object().unwrap().iter();
     for (name, values) in

@@ -1,0 +1,71 @@
+//! Shows a [`Conclusion`] in a terminal, in Markdown and in HTML.
+
+use askama::Template;
+
+use super::{Check, Conclusion, Kind, State};
+
+/// The top of each HTML report. It brings its own style, because goose writes the rest of some pages.
+#[derive(Template)]
+#[template(path = "conclusion.html")]
+struct Banner<'a> {
+    conclusion: &'a Conclusion,
+    checks: Vec<&'a Check>,
+}
+
+impl Conclusion {
+    /// Returns a line for each threshold, and the result. The tables of the command show the audits.
+    pub(crate) fn text(&self) -> String {
+        let thresholds = self.checks.iter().filter(|check| check.kind == Kind::Threshold);
+        let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
+            State::Pass => format!("threshold met: {rule}, it was {observed}\n"),
+            State::Fail => format!("threshold missed: {rule}, it was {observed}\n"),
+            State::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
+            _ => format!("threshold {}: {rule}, {observed}\n", verdict.name()),
+        });
+        format!("{}Result: {}. {}\n", lines.collect::<String>(), self.headline(), self.reason)
+    }
+
+    /// Returns the result, and the checks in the form of goose's table of thresholds.
+    pub(crate) fn markdown(&self) -> String {
+        let mut text = format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
+        if !self.checks.is_empty() {
+            text += "\n## Thresholds\n\n| Rule | Observed | Result |\n| ---- | -------: | ------ |\n";
+        }
+        for Check { rule, verdict, observed, .. } in &self.checks {
+            let bold = if verdict.is_problem() { "**" } else { "" };
+            text += &format!("| {} | {} | {bold}{}{bold} |\n", cell(rule), cell(observed), verdict.word());
+        }
+        text
+    }
+
+    /// Returns the result and the wanted checks, as a part of a page.
+    pub(crate) fn html(&self, is_wanted: fn(&Check) -> bool) -> String {
+        Banner { conclusion: self, checks: self.checks.iter().filter(|it| is_wanted(it)).collect() }
+            .to_string()
+    }
+
+    fn headline(&self) -> String {
+        let status = self.exit_status.map(|status| format!(", exit status {status}"));
+        format!("{}{}", self.verdict.word(), status.unwrap_or_default())
+    }
+
+    fn day_and_time(&self) -> String {
+        self.date.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+    }
+}
+
+impl State {
+    fn word(self) -> String {
+        self.name().to_uppercase()
+    }
+}
+
+/// Escapes what would end a cell of a table, or be read as markup.
+fn cell(text: &str) -> String {
+    let escape = |c| match c {
+        '\n' | '\r' => " ".to_owned(),
+        '\\' | '<' | '>' | '|' | '`' | '*' | '_' | '[' | ']' | '&' => format!("\\{c}"),
+        c => c.to_string(),
+    };
+    text.chars().map(escape).collect()
+}

@@ -1,0 +1,59 @@
+//! The folder of a run, for a `--report-file` without a path.
+//!
+//! goose would choose this folder itself, and not say which one it is. So this module chooses it by the same rules, and gives
+//! each flag without a path its file there.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use goose::config::{GooseConfiguration, RUN_FOLDER};
+use goose::logger::GooseLogFormat;
+
+/// Creates the folder, and puts its paths into the options.
+pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
+    let by_time = || chrono::Local::now().format("goose-runs/%Y%m%d-%H%M%S").to_string();
+    let wanted = config.output_dir.take().filter(|name| !name.is_empty()).unwrap_or_else(by_time);
+    let folder =
+        first_free(Path::new(&wanted)).with_context(|| format!("cannot write reports to {wanted}"))?;
+    let packed = if config.compress.is_some() { ".gz" } else { "" };
+    let path = |name: &str, end: &str| format!("{}/{name}.{end}{packed}", folder.display());
+
+    config.report_file.retain(|path| path != RUN_FOLDER);
+    config.report_file.extend([path("report", "json"), path("report", "html")]);
+    for (log, name, format) in [
+        (&mut config.goose_log, "goose", &Some(GooseLogFormat::Raw)),
+        (&mut config.request_log, "requests", &config.request_format),
+        (&mut config.transaction_log, "transactions", &config.transaction_format),
+        (&mut config.scenario_log, "scenarios", &config.scenario_format),
+        (&mut config.error_log, "errors", &config.error_format),
+        (&mut config.debug_log, "debug", &config.debug_format),
+    ] {
+        let end = match format {
+            Some(GooseLogFormat::Csv) => "csv",
+            Some(GooseLogFormat::Raw | GooseLogFormat::Pretty) => "log",
+            Some(GooseLogFormat::Json) | None => "json",
+        };
+        if log.as_deref() == Some(RUN_FOLDER) {
+            *log = Some(path(name, end));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the first of `wanted`, `wanted-2`, `wanted-3` … that is new or empty.
+fn first_free(wanted: &Path) -> std::io::Result<PathBuf> {
+    wanted.parent().map(fs::create_dir_all).transpose()?;
+    let mut folder = wanted.to_owned();
+    for number in 2.. {
+        match fs::create_dir(&folder) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            Err(_) if !fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_none()) => {}
+            _ => break,
+        }
+        let name = wanted.file_name().ok_or(ErrorKind::DirectoryNotEmpty)?;
+        folder = wanted.with_file_name(format!("{}-{number}", name.display()));
+    }
+    Ok(folder)
+}

@@ -1,0 +1,140 @@
+//! One result for each run: the exit status, the terminal and the reports agree, and no old report looks like a new one.
+
+mod examples;
+mod files;
+mod generated;
+
+use std::io::Read as _;
+use std::path::Path;
+
+use chrono::{DateTime, NaiveDateTime, Utc};
+use serde_json::Value;
+
+/// Two buyers for one seat.
+const SALE: &str = "sale --users 2 --iterations 1 --events 1 --capacity 1";
+const COMPARE: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
+const REPORTS: &str = "--report-file r.html --report-file r.md --report-file r.json";
+
+/// Two buyers for one seat, with the thresholds of a variable.
+const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metrics';
+    new Trend('unused');
+    export const options = { scenarios: { all: { executor: 'per-vu-iterations', vus: 2 } }, thresholds: JSON.parse(__ENV.RULES) };
+    const post = (path, body) => http.post(__ENV.BASE_URL + path, JSON.stringify(body),
+      { headers: { 'Content-Type': 'application/json', 'Idempotency-Key': `key-${__VU}` } });
+    export function setup() {
+      post('/v1/events', { id: 'gala', name: 'Gala', capacity: 1, price: { amount_minor: 1, currency: 'EUR' } });
+    }
+    export default () => {
+      post('/v1/purchases', { buyer: `buyer-${__VU}`, items: [{ event_id: 'gala', quantity: 1 }], card: 'card_ok' });
+    };";
+
+/// What a report says about its run.
+#[derive(Debug, Clone, PartialEq)]
+struct Shown {
+    verdict: String,
+    status: Option<i32>,
+    date: DateTime<Utc>,
+    /// The rule and the verdict of each check.
+    checks: Vec<(String, String)>,
+}
+
+impl Shown {
+    /// Reads a report in the format that its name gives.
+    fn read(folder: &Path, name: &str) -> Self {
+        let text = text(folder, name);
+        if name.contains(".json") {
+            return Self::of_json(&text.parse().unwrap());
+        }
+        let after = text.split_once("Result: ").unwrap_or_else(|| panic!("{name} has no result: {text}")).1;
+        let headline = after.split_once('.').unwrap().0.to_lowercase();
+        let (verdict, status) = headline.split_once(", exit status ").unwrap_or((&headline, ""));
+        let before_zone = after.split_once(" UTC").unwrap().0;
+        let date = NaiveDateTime::parse_from_str(&before_zone[before_zone.len() - 19..], "%F %T").unwrap();
+        let checks = if name.ends_with(".md") { rows_of_markdown(&text) } else { rows_of_html(&text) };
+        Self { verdict: verdict.to_owned(), status: status.parse().ok(), date: date.and_utc(), checks }
+    }
+
+    fn of_json(report: &Value) -> Self {
+        // `script.json` is a list of runs, each with its own checks.
+        let (result, lists) = match report.as_array() {
+            Some(runs) => (&runs[0]["result"], runs.iter().map(|run| &run["checks"]).collect()),
+            None => (&report["result"], vec![&report["result"]["checks"]]),
+        };
+        let word = |value: &Value| value.as_str().expect("the report has a result").to_owned();
+        let checks = lists.into_iter().filter_map(Value::as_array).flatten();
+        Self {
+            verdict: word(&result["verdict"]),
+            status: result["exit_status"].as_i64().map(|status| status as i32),
+            date: word(&result["date"]).parse().unwrap(),
+            checks: checks.map(|check| (word(&check["rule"]), word(&check["verdict"]))).collect(),
+        }
+    }
+
+    fn result(&self) -> (&str, Option<i32>) {
+        (&self.verdict, self.status)
+    }
+
+    /// Returns the verdict on the rule that begins with these words. Spaces do not count.
+    fn check(&self, rule: &str) -> &str {
+        let mut checks = self.checks.iter();
+        let found = checks.find(|check| check.0.replace(' ', "").starts_with(&rule.replace(' ', "")));
+        &found.unwrap_or_else(|| panic!("no check `{rule}` in {self:?}")).1
+    }
+}
+
+/// Checks that the reports say the same, and returns that.
+fn agreed(folder: &Path, names: &[&str]) -> Shown {
+    let first = Shown::read(folder, names[0]);
+    for name in names {
+        assert_eq!(Shown::read(folder, name), first, "{name}");
+    }
+    first
+}
+
+fn text(folder: &Path, name: &str) -> String {
+    let (mut file, mut text) = (std::fs::File::open(folder.join(name)).unwrap(), String::new());
+    if name.ends_with(".gz") {
+        flate2::read::GzDecoder::new(file).read_to_string(&mut text).unwrap();
+    } else {
+        file.read_to_string(&mut text).unwrap();
+    }
+    text
+}
+
+fn json(folder: &Path, name: &str) -> Value {
+    text(folder, name).parse().unwrap()
+}
+
+fn rows_of_markdown(text: &str) -> Vec<(String, String)> {
+    let tables = text.split("| Rule | Observed | Result |\n").skip(1);
+    let rows = tables.flat_map(|table| table.lines().skip(1).take_while(|line| line.starts_with('|')));
+    let check = |row: &str| {
+        let cells: Vec<_> = row.trim_matches(['|', ' ']).split(" | ").collect();
+        (cells[0].replace('\\', ""), cells[2].trim_matches('*').to_lowercase())
+    };
+    rows.map(check).collect()
+}
+
+fn rows_of_html(text: &str) -> Vec<(String, String)> {
+    let check = |row: &str| {
+        let between = |start, end| row.split_once(start).unwrap().1.split_once(end).unwrap().0;
+        let rule = between("<span>", "</span>").replace("&#60;", "<").replace("&#62;", ">");
+        (rule, between("<b>", "</b>").to_lowercase())
+    };
+    text.split("<div class=\"is-").skip(1).map(check).collect()
+}
+
+/// Returns a new folder with the k6 script `s.js`.
+fn folder_with(script: &str) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("s.js"), script).unwrap();
+    folder
+}
+
+/// Returns the address of a shop that has stopped. The socket keeps the port, and refuses connections.
+fn stopped_shop() -> (tokio::net::TcpSocket, String) {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", socket.local_addr().unwrap());
+    (socket, url)
+}
