@@ -3,7 +3,7 @@ import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
 import { leavesOf, oneLine, parseJson } from './text.js';
 
 /**
- * @typedef {import('k6/http').Response} Response
+ * @import { Response } from 'k6/http'
  * @typedef {'first' | 'repeat' | 'rush' | 'rest' | 'replay'} Step
  * @typedef {object} Answer
  * @property {{number: number, seat: number}} buyer
@@ -11,6 +11,8 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {number} status 0 if there was no answer
  * @property {'sale' | 'refusal' | null} stated what it is, if the user or the status says so
  * @property {boolean} isNamed whether the user says so
+ * @property {'sold out' | 'login' | 'rate limit'} [reason] why the shop refuses, if that is known
+ * @property {number} [retry] 0 for the purchase, 1 for its first retry
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
  * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
  * @property {string} text for people
@@ -35,12 +37,19 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const form = `${res.status} ${[...new Set(fields)].sort()}`;
   // What the buyer has sent is not an id. A short value stays, because it may equal an id by chance.
   const words = wordsOf([['url', redirectOf(res)], ...leaves], [key, ...secretsOf(res)].filter((sent) => sent.length >= 8));
-  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, form, words, text: show(res, 2000) };
+  const obstacle = stated === 'sale' ? undefined : obstacleOf(res);
+  const reason = has(REFUSED_TEXT) ? 'sold out' : obstacle;
+  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, reason, form, words, text: show(res, 2000) };
 }
 
 /** Whether the shop may or may not have sold a ticket. @param {{status: number, stated?: Answer['stated']}} answer */
 export function isLost({ status, stated }) {
   return !stated && (status === 0 || status >= 500);
+}
+
+/** Whether the answer can be that of a sale. @param {Answer} answer */
+export function isSuccess(answer) {
+  return answer.stated !== 'refusal' && !answer.reason && !isLost(answer);
 }
 
 /** @param {Answer} answer @param {string} place */
@@ -52,7 +61,17 @@ export function valueAt(answer, place) {
 export function show(res, most = 140) {
   if (!res.status) return `no answer (${oneLine(res.error)})`;
   const target = redirectOf(res).replace(/=[^&]{16,}/g, '=…');
-  return oneLine(`${res.status} ${hide(`${target} ${contentOf(res)}`, secretsOf(res), '***')}`, most);
+  const text = hide(`${target} ${contentOf(res)}`, secretsOf(res), '***');
+  // A long string, such as a stack trace, would hide the fields behind it.
+  return oneLine(`${res.status} ${text.replace(/("[^"]{200})[^"]+/g, '$1…')}`, most);
+}
+
+/** @param {Response} res */
+function obstacleOf(res) {
+  const target = redirectOf(res);
+  const isLoginPage = /^[^?]*\b(log|sign)[-_]?in\b/i.test(target) || /type=.?password/.test(String(res.body));
+  if (res.status === 401 || (target && isLoginPage)) return 'login';
+  return res.status === 429 ? 'rate limit' : undefined;
 }
 
 /** @param {[string, unknown][]} leaves @param {string[]} secrets */

@@ -7,14 +7,12 @@ import { BODY, HEADERS, METHOD, URLS } from './settings.js';
 import { unknown } from './thresholds.js';
 
 /**
- * @typedef {import('k6/http').Response} Response
- * @typedef {import('k6/http').Params} Params
- * @typedef {import('k6/http').RequestBody} Body
+ * @import { Params, RequestBody as Body, Response } from 'k6/http'
  * @typedef {{method: string, url: string, body: Body, headers: Record<string, string>}} Purchase
  * @typedef {ReturnType<typeof newBuyer>} Buyer
  * @typedef {{reset?(): void, prepare?(buyer: Buyer, purchase: Purchase): Response | void, isSale?(res: Response): boolean,
  *   countTickets?(): unknown, hasNamedSeats?: boolean}} Shop
- * @typedef {import('./answer.js').Answer} Answer
+ * @import { Answer } from './answer.js'
  * @typedef {(step: Answer['step'], copies?: number, meetingPoint?: string) => Answer[]} Send sends one purchase, again with each call
  */
 
@@ -76,14 +74,16 @@ export function prepare(shop, buyer) {
     else headers[name.toLowerCase()] = value;
   }
   let turn = buyer.number;
+  let calls = 0;
   const ownUrl = purchase.url.startsWith('/') ? buyer.origin + purchase.url : purchase.url;
   const nextUrl = () => (ownUrl === buyer.url ? fill(URLS[turn++ % URLS.length], buyer) : ownUrl);
   return (step, copies = 1, meetingPoint = '') => {
+    const retry = calls++;
     const params = { headers, jar: buyer.jar, tags: { name: 'purchase', ...(meetingPoint && { together: meetingPoint }) } };
     return http.batch(Array.from({ length: copies }, () => ({ method, url: nextUrl(), body, params }))).map((res) => {
-      if (res.status === 401) doubt('The shop did not accept the login of a buyer.');
       if (res.error_code === TIMEOUT_CODE) doubt('A purchase has timed out, and the shop may still sell its ticket.');
-      return record(answerOf(res, buyer, step, shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined));
+      const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
+      return record({ ...answerOf(res, buyer, step, isSale), retry });
     });
   };
 }
@@ -101,16 +101,17 @@ let retriesHelp = true;
  * Returns these answers, and those of the retries that they need.
  * @param {Answer[]} first @param {Send} send @param {boolean} hasKeys whether the shop has answered a repeat with the same id
  */
-export function withRetries(first, send, hasKeys = false) {
+export function withRetries(first, send, hasKeys = false, retriesMax = 10) {
   /** @param {Answer} answer */
   const needsRetry = ({ status, isNamed }) => (status ? !isNamed && (status === 429 || status >= 500) : hasKeys);
   const answers = [...first];
   for (let retry = 1; retriesHelp && answers.every(needsRetry); retry++) {
     sleep(retry * (0.15 + Math.random() / 10));
-    const [answer] = send(first[0].step);
+    // The first retry is another rush. Later ones are spread out, so that a busy shop can answer.
+    const [answer] = send(first[0].step, 1, retry === 1 && first[0].step === 'rush' ? 'the first retry' : '');
     answers.push(answer);
     // A 500 that stays may be the shop's way to refuse.
-    retriesHelp = !needsRetry(answer) || retry < (answer.status === 500 ? 3 : 10);
+    retriesHelp = !needsRetry(answer) || retry < Math.min(retriesMax, answer.status === 500 ? 3 : Infinity);
   }
   return answers;
 }

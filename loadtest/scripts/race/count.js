@@ -6,7 +6,7 @@ import { fill, newBuyer, originOf } from './buyer.js';
 import { COUNT_URL, COUNT_WAIT_S, HEADERS, URLS } from './settings.js';
 import { amount, leavesOf, oneLine, parseJson } from './text.js';
 
-/** @typedef {import('./buyer.js').Shop} Shop */
+/** @import { Shop } from './buyer.js' */
 
 const IS_COMMAND = Boolean(__ENV.COUNT_IS_COMMAND);
 const LIMIT_MS = 120_000;

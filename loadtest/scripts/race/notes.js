@@ -3,7 +3,7 @@
 import { check } from 'k6';
 
 /**
- * @typedef {{before: number, after: number, hasSecondTicket: boolean}} Count
+ * @typedef {{before: number, after: number, secondTickets: number}} Count
  * @typedef {{answer?: import('./answer.js').Answer, doubt?: string, count?: Count, hasEnded?: boolean}} Note
  * @typedef {{name: string, checks: {name: string}[], groups: Group[]}} Group
  */

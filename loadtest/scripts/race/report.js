@@ -6,33 +6,32 @@ import { amount, oneLine } from './text.js';
 import { ofKind } from './tickets.js';
 import { judge } from './verdict.js';
 
-/**
- * @typedef {import('./shapes.js').Reading} Reading
- * @typedef {import('./verdict.js').Verdict} Verdict
- */
+/** @import { Reading } from './shapes.js' */
+/** @import { Shop, Summary, Verdict } from './verdict.js' */
 
 /** @type {Reading['kind'][]} */
-const KINDS = ['sale', 'second ticket', 'same ticket', 'unclear repeat', 'refusal', 'retried', 'unknown'];
+const KINDS = ['sale', 'order', 'second ticket', 'same ticket', 'unclear repeat', 'refusal', 'retried', 'unknown'];
 const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
 
-/** @param {import('./verdict.js').Summary} data @param {import('./verdict.js').Shop} shop */
+/** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {
   const verdict = judge(data, shop);
   const unlessFailed = verdict.doubt ? 'unknown' : 'pass';
-  const result = verdict.isOversold || verdict.hasSecondTicket ? 'fail' : unlessFailed;
+  const result = verdict.isOversold || verdict.secondTickets ? 'fail' : unlessFailed;
   const meetsThresholds = Object.values(data.metrics).every(({ thresholds }) => Object.values(thresholds ?? {}).every(({ ok }) => ok));
   const countFlags = VERDICT_FILE ? "--count URL or --count-command 'COMMAND'" : setting('COUNT_URL', 'URL');
   const advice = [
+    verdict.conflict,
     verdict.doubt,
     !VERDICT_FILE && meetsThresholds !== (result === 'pass') &&
-      'The thresholds, and so the exit status, differ from this verdict. Set COUNT_URL or REFUSED_TEXT, or use `loadtest race`.',
+      'The thresholds, and so the exit status, differ from this verdict. Use `loadtest race`.',
   ];
   const sentences = [
     aboutSeats(verdict),
     aboutRepeats(verdict),
-    !shop.hasCount && 'This run has counted answers, which mislead if a shop queues its orders.',
-    !shop.hasCount && `To count the tickets, add ${countFlags}.`,
+    !shop.hasCount && verdict.hasSucceeded &&
+      `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
     verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
   const paragraphs = [table(verdict), wrap(aboutRun(verdict)), wrap(advice), wrap(sentences)];
@@ -41,7 +40,7 @@ export function report(data, shop) {
 }
 
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
-function table({ readings, count }) {
+function table({ readings }) {
   const lines = [row('answers', 'counted as', 'example')];
   for (const kind of KINDS) {
     const answers = ofKind(readings, kind);
@@ -50,9 +49,9 @@ function table({ readings, count }) {
       const group = answers.filter((answer) => answer.shape === shape);
       const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'));
       lines.push(row(group.length, kind, example(group[0], mark)));
-      // The shop may decide later, or may have saved a ticket before its error. The user cannot see that in the answer either.
-      const needsCount = group[0].status === 202 || (isLost(group[0]) && shape !== lastOf(readings)?.shape);
-      if (kind !== 'unknown' || !mark || count || needsCount) continue;
+      // The shop may have saved a ticket before its error.
+      const needsCount = isLost(group[0]) && shape !== lastOf(readings)?.shape;
+      if (kind !== 'unknown' || !mark || needsCount) continue;
       if (group[0].status < 300) lines.push(row('', '', `if a sale:    ${setting('SOLD_TEXT', `'${mark}'`)}`));
       lines.push(row('', '', `if a refusal: ${setting('REFUSED_TEXT', `'${mark}'`)}`));
     }
@@ -87,22 +86,20 @@ function example({ status, text }, mark = '') {
 }
 
 /** @param {Verdict} verdict */
-function aboutRun({ meetings, count, readings, least, doubt }) {
-  const rush = meetings?.[0];
-  const sales = ofKind(readings, 'sale', 'second ticket').length;
+function aboutRun({ meetings, count, readings, competitors }) {
+  const rush = readings.filter(({ step }) => step === 'rush');
+  const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
   return [
-    `The rush: ${rush?.sent ? `${amount(rush.sent, 'buyer')} within ${rush.within_ms.toFixed(1)} ms` : amount(BUYERS, 'buyer')}.`,
+    rush.length ? `The rush: ${BUYERS} buyers${time}. ${competitors} of them competed for a free seat.` : 'No buyer reached the rush.',
     count && `The count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) && 'Warning: some buyers were too slow to join the rush.',
-    !doubt && readings.every(({ step, kind }) => step !== 'rush' || kind === 'refusal') &&
-      'Warning: the rush bought nothing, so this run could not find its race.',
-    count && sales > least && `Warning: ${sales} answers look like sales. That is fine if the shop queues its orders. ` +
-      'If it does not, count the rows of the tickets: a race can falsify a counter.',
+    competitors > 0 && rush.every(({ kind }) => kind === 'refusal') && 'Warning: the shop refused all buyers of the rush.',
   ];
 }
 
 /** @param {Verdict} verdict */
-function aboutSeats({ least, most, isOversold, isExact, sharedSeat, doubt }) {
+function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
+  if (doubt && secondTickets && freeSeats <= 0) return 'An oversell was not tested: the repeats took all seats.';
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
@@ -111,9 +108,9 @@ function aboutSeats({ least, most, isOversold, isExact, sharedSeat, doubt }) {
 }
 
 /** @param {Verdict} verdict */
-function aboutRepeats({ hasSecondTicket, countsOnce }) {
+function aboutRepeats({ secondTickets, countsOnce }) {
   if (TWICE === 0) return `A repeated purchase was not tested${SEATS === 1 ? ': that needs 2 seats or more' : ''}.`;
-  if (hasSecondTicket) return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
+  if (secondTickets) return `A repeated purchase gets a second ticket. To skip this test, add ${setting('TWICE', '0')}.`;
   return countsOnce ? 'A repeated purchase counts once.' : 'Unknown: could not tell whether a repeated purchase counts twice.';
 }
 

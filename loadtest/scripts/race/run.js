@@ -1,7 +1,7 @@
 // The steps of a run: start reading here. They send the purchases and note the answers, from which verdict.js decides.
 // You need not change the files of this folder. docs/your-service.md explains their rules.
 import exec from 'k6/execution';
-import { isLost } from './answer.js';
+import { isLost, isSuccess } from './answer.js';
 import { doubt, newBuyer, prepare, withRetries } from './buyer.js';
 import { readCount, stableCount } from './count.js';
 import { note } from './notes.js';
@@ -15,10 +15,10 @@ export { show } from './answer.js';
 export { SEATS };
 
 /**
- * @typedef {import('./answer.js').Answer} Answer
+ * @import { Answer } from './answer.js'
  * @typedef {import('./buyer.js').Shop & {hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, hasSecondTicket: boolean,
- *   repeater?: {number: number, seat: number, key: string}}} Start what has happened before the rush
+ * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, secondTickets: number,
+ *   hasFailed?: boolean, repeater?: {number: number, seat: number, key: string}}} Start what has happened before the rush
  */
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
@@ -35,17 +35,17 @@ export function race(steps) {
       thresholds: thresholds(hasCount),
     },
     setup: () => begin(shop),
-    rush: (/** @type {Start} */ start) => attempt(() => rush(shop, start)),
+    rush: (/** @type {Start} */ start) => start.hasFailed || attempt(() => rush(shop, start)),
     teardown: (/** @type {Start} */ start) => finish(shop, start),
     handleSummary: (/** @type {import('./verdict.js').Summary} */ data) => report(data, shop),
   };
 }
 
-/** 1. A lone purchase shows what a sale looks like. @param {Shop} shop */
+/** 1. A lone purchase shows what a sale looks like. If the first purchase fails, the run ends. @param {Shop} shop */
 function begin(shop) {
   shop.reset?.();
   /** @type {Start} */
-  const start = { answers: [], buyers: 0, hasKeys: false, countBefore: shop.hasCount ? readCount(shop) : 0, hasSecondTicket: false };
+  const start = { answers: [], buyers: 0, hasKeys: false, countBefore: shop.hasCount ? readCount(shop) : 0, secondTickets: 0 };
   if (!shop.hasNamedSeats && /seat(s|_?id|_?no|_?number)?["\s:=/[]+[\w-]*{buyer}/i.test(TEMPLATE)) {
     doubt('Each buyer asked for another seat, so none competed. Write {seat} for the number of the seat.');
   }
@@ -54,10 +54,12 @@ function begin(shop) {
   attempt(() => {
     if (isWanted) {
       const send = prepare(shop, earlyBuyer(start));
-      start.answers.push(...withRetries(send('first'), send));
+      start.answers.push(...withRetries(send('first'), send, false, 1));
+      if (!start.answers.some(isSuccess)) return;
     }
     repeatPurchases(shop, start);
   });
+  start.hasFailed = start.buyers > 0 && !start.answers.some(isSuccess);
   return start;
 }
 
@@ -74,20 +76,22 @@ function repeatPurchases(shop, start) {
     const send = prepare(shop, buyer);
     // The first of several buyers waits for its answer, as in a retry. The others click twice.
     const copies = turn === 1 && TWICE > 1 ? send('first') : send('first', 2, 'the same purchase twice');
-    const answers = withRetries(copies, send);
+    const answers = withRetries(copies, send, false, start.buyers === 1 ? 1 : undefined);
     // Also after a double click: the shop may have refused one copy only because the other one was in progress.
-    const successes = answers.filter((answer) => answer.stated !== 'refusal' && !isLost(answer));
+    const successes = answers.filter(isSuccess);
     if (successes[0]?.form !== successes[1]?.form) answers.push(...withRetries(send('repeat'), send));
     if (successes.length > 0) start.repeater ??= { number: buyer.number, seat: buyer.seat, key: buyer.key };
     start.answers.push(...answers);
+    if (!start.answers.some(isSuccess)) return;
 
     const { readings } = readTickets(start.answers);
     start.hasKeys = readings.some(({ repeatsId }) => repeatsId);
     if (shop.hasCount) {
       const expected = start.countBefore + start.buyers;
       // To save time, only two turns wait. The last one sees each ticket that a queue has delayed.
-      start.hasSecondTicket = (turn === 1 || turn === TWICE ? stableCount(shop, expected) : readCount(shop)) > expected;
-      if (start.hasSecondTicket) return;
+      const count = turn === 1 || turn === TWICE ? stableCount(shop, expected) : readCount(shop);
+      start.secondTickets = Math.max(0, count - expected);
+      if (start.secondTickets) return;
     } else {
       const suspects = ofKind(readings, 'second ticket', 'unclear repeat');
       // If one id is equal and another differs, only the refusals will explain why. That is worth one more turn.
@@ -110,7 +114,7 @@ function rush(shop, start) {
 /** 4. Lone purchases take the seats that are left, and show what a refusal looks like. @param {Shop} shop @param {Start} start */
 function finish(shop, start) {
   const answers = [...start.answers];
-  attempt(() => answers.push(...buyTheRest(shop, start)));
+  if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
   if (shop.hasCount) attempt(() => countAgain(shop, start));
   else measure([...answers, ...(readTickets(answers).isSoldOut ? replay(shop, start) : [])]);
   note({ hasEnded: true });
@@ -146,11 +150,11 @@ function replay(shop, { repeater }) {
 }
 
 /** @param {Shop} shop @param {Start} start */
-function countAgain(shop, { countBefore: before, hasSecondTicket }) {
-  const after = stableCount(shop, before + SEATS);
-  note({ count: { before, after, hasSecondTicket } });
+function countAgain(shop, { countBefore: before, secondTickets, hasFailed }) {
+  const after = hasFailed ? readCount(shop) : stableCount(shop, before + SEATS);
+  note({ count: { before, after, secondTickets } });
   counted.add(after - before);
-  soldTwice.add(hasSecondTicket);
+  soldTwice.add(secondTickets);
 }
 
 /** @param {() => unknown} steps */

@@ -10,6 +10,7 @@ export const BUYERS = wholeNumber('BUYERS', SEATS + 20, SEATS + 1);
 // The buyers who send their purchase twice. Each needs two free seats, or a second ticket could not show.
 export const TWICE = wholeNumber('TWICE', SEATS < 3 ? SEATS - 1 : Math.min(5, Math.floor((SEATS - 1) / 2)), 0);
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
+export const IS_QUEUED = __ENV.QUEUED === '1';
 export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, VERDICT_FILE } = __ENV;
 export const TEMPLATE = [...URLS, BODY, JSON.stringify(HEADERS)].join(' ');
 
@@ -23,7 +24,7 @@ if (2 * TWICE > SEATS) throw new Error(`${setting('TWICE')} can be at most half 
 /** Names a setting as the user writes it: a flag of `loadtest race`, or a variable. @param {string} name */
 export function setting(name, value = '') {
   if (!__ENV.VERDICT_FILE) return value ? `-e ${name}=${value}` : name;
-  const flag = { HEADERS: '-H', METHOD: '-X', BODY: '-d', COUNT_URL: '--count' }[name] ?? `--${name.toLowerCase().replace('_', '-')}`;
+  const flag = { HEADERS: '-H', METHOD: '-X', BODY: '-d' }[name] ?? `--${name.toLowerCase().replace('_', '-')}`;
   return `${flag} ${value}`.trim();
 }
 

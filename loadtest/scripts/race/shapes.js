@@ -1,11 +1,11 @@
 // Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the first purchase,
 // which found a free seat, and the last one, which found none. The number of seats plays no part in this.
-import { isLost, valueAt } from './answer.js';
+import { isLost, isSuccess, valueAt } from './answer.js';
 
 /**
- * @typedef {import('./answer.js').Answer} Answer
+ * @import { Answer } from './answer.js'
  * @typedef {Answer & {shape: string, wording: string[]}} Shaped
- * @typedef {'sale' | 'second ticket' | 'same ticket' | 'unclear repeat' | 'refusal' | 'retried' | 'unknown'} Kind
+ * @typedef {'sale' | 'order' | 'second ticket' | 'same ticket' | 'unclear repeat' | 'refusal' | 'retried' | 'unknown'} Kind
  * @typedef {Shaped & {kind: Kind}} Reading
  */
 
@@ -105,9 +105,4 @@ export function countsDown(sales, place) {
 /** Returns the first answer, if all have its shape. @param {Shaped[]} answers */
 function onlyShape(answers) {
   return answers.every(({ shape }) => shape === answers[0].shape) ? answers.at(0) : undefined;
-}
-
-/** @param {Answer} answer */
-function isSuccess(answer) {
-  return answer.stated !== 'refusal' && !isLost(answer);
 }

@@ -5,7 +5,7 @@ import { isLost } from './answer.js';
 import { BUYERS, SEATS, VERDICT_FILE } from './settings.js';
 import { ofKind, readTickets } from './tickets.js';
 
-/** @typedef {import('./answer.js').Answer} Answer */
+/** @import { Answer } from './answer.js' */
 
 export const [sold, soldTwice, counted, unknown] = ['sold', 'sold_twice', 'counted', 'unknown'].map((name) => new Counter(name));
 // Each retry adds `true`, and a proof that retries are safe adds `false`. So the rate is 1 if there are retries and no proof.

@@ -3,7 +3,7 @@
 import { isLost, valueAt } from './answer.js';
 import { countsDown, lastOf, readShapes } from './shapes.js';
 
-/** @typedef {import('./shapes.js').Reading} Reading */
+/** @import { Reading } from './shapes.js' */
 
 /** Says how each answer counts. @param {import('./answer.js').Answer[]} answers in the order of the run */
 export function readTickets(answers) {
@@ -51,6 +51,11 @@ export function readTickets(answers) {
 /** @template {Reading} T @param {T[]} readings @param {Reading['kind'][]} kinds */
 export function ofKind(readings, ...kinds) {
   return readings.filter(({ kind }) => kinds.includes(kind));
+}
+
+/** Counts the buyers who have received these answers. @param {Reading[]} readings */
+export function buyersOf(readings) {
+  return new Set(readings.map(({ buyer }) => buyer.number)).size;
 }
 
 /** Whether each sale has a value that no other buyer has. @param {Reading[]} sales @param {string} place */

@@ -1,82 +1,135 @@
-// Decides the verdict. The shop's count is the number of tickets. Without a count, the answers give a lowest and a highest
-// possible number: "Oversold" must be true of the lowest, and "No oversell" of the highest.
-import { isLost } from './answer.js';
+// Decides the verdict. A pass needs buyers who competed for a free seat, and a count that agrees with the answers. Without a
+// count, the answers give a lowest and a highest number: "Oversold" must be true of the lowest, and "No oversell" of the highest.
+import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
-import { BUYERS, SEATS, TWICE, setting } from './settings.js';
+import { BUYERS, IS_QUEUED, SEATS, TWICE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
-import { ofKind, readTickets } from './tickets.js';
+import { buyersOf, ofKind, readTickets } from './tickets.js';
 
 /**
- * @typedef {import('./shapes.js').Reading} Reading
+ * @import { Count, Group } from './notes.js'
+ * @import { Reading } from './shapes.js'
  * @typedef {{scenario: string | null, sent: number, within_ms: number, open_at_once: number, incomplete_groups: number}} Meeting
  * @typedef {{values: Record<string, number>, thresholds?: Record<string, {ok: boolean}>}} Metric
- * @typedef {{root_group: import('./notes.js').Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
+ * @typedef {{root_group: Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
  * @typedef {{hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{least: number, most: number, hasSecondTicket: boolean, sharedSeat?: number[], doubt?: string}} Tickets
+ * @typedef {{least: number, most: number, secondTickets: number, sharedSeat?: number[], conflict?: string, doubt?: string}} Tickets
  * @typedef {ReturnType<typeof judge>} Verdict
  */
 
 const CHECK_SEATS = `Reset the stock, and check ${setting('SEATS')}. If each user may buy only once, write {buyer} into the request.`;
+const CHECK_REQUEST = `Reset the stock, and check the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
+  'For a login or a cart, see `loadtest race --init`.';
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
   const notes = notesIn(data.root_group);
   const { readings, isSoldOut } = readTickets(notes.flatMap(({ answer }) => answer ?? []));
-  // A success proves no ticket if the shop decides later (202), or if it has given the last buyer the same answer.
+  // A success proves no ticket if the shop decides later, or if it has given the last buyer the same answer.
   const neverRefuses = lastOf(readings)?.kind === 'sale';
-  for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat')) {
-    if (!answer.isNamed && (answer.status === 202 || neverRefuses)) answer.kind = 'unknown';
+  for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(isSuccess)) {
+    if (IS_QUEUED || (answer.status === 202 && !answer.isNamed)) answer.kind = 'order';
+    else if (neverRefuses && !answer.isNamed) answer.kind = 'unknown';
   }
+  const beforeRush = readings.filter(({ step }) => step === 'first' || step === 'repeat');
+  const early = beforeRush.filter(({ kind }) => kind !== 'refusal');
   const count = notes.find((note) => note.count)?.count;
-  const tickets = shop.hasCount ? byCount(count) : byAnswers(readings, isSoldOut, shop.hasNamedSeats);
+  const tickets = count ? byCount(count, readings, early, shop) : byAnswers(readings, isSoldOut, shop);
+  const freeSeats = SEATS - buyersOf(early) - tickets.secondTickets;
+  const { competitors, stopped } = competitorsIn(readings, freeSeats, shop);
   // k6 has no meeting points.
   const meetings = data.meeting_points?.filter((point) => point.scenario).sort((a, b) => b.open_at_once - a.open_at_once);
+  const haveMet = meetings?.some((point) => point.open_at_once > 1 && point.sent >= competitors) ?? true;
+  const hasSucceeded = readings.some((answer) => answer.kind !== 'refusal' && isSuccess(answer));
+  const wasRepeated = early.some(({ buyer }) => beforeRush.filter((other) => other.buyer.number === buyer.number).length > 1);
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
   if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) doubt = 'The test did not run to its end.';
   const isExact = !doubt && tickets.least === tickets.most;
-  if (readings.every(({ status }) => !status)) doubt ??= 'The shop did not answer. Check the URL, and that each instance runs.';
-  doubt ??= tickets.doubt;
-  if (meetings && !(meetings[0]?.open_at_once > 1)) {
-    doubt ??= 'No two purchases overlapped. If an earlier step takes the seat, give it the tag `together`.';
-  }
-  const early = readings.filter(({ step }) => step === 'first' || step === 'repeat');
-  const copiesOf = (/** @type {Reading} */ { buyer }) => early.filter((other) => other.buyer.number === buyer.number).length;
-  const wasRepeated = early.some((answer) => answer.kind !== 'refusal' && copiesOf(answer) > 1);
+  doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
   if (TWICE > 0 && !wasRepeated) doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
+  if (!competitors) doubt ??= whyNoCompetition(stopped);
+  if (!haveMet) doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);
-  const areRepeatsClear = shop.hasCount ? isExact : ofKind(early, 'unknown', 'unclear repeat', 'retried').length === 0;
+  const areRepeatsClear = count ? isExact : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
   const countsOnce = !doubt || (isOversold && wasRepeated && areRepeatsClear);
-  return { ...tickets, readings, count, meetings, isOversold, isExact, countsOnce, doubt: isOversold ? undefined : doubt };
+  return {
+    ...tickets, readings, count, meetings, freeSeats, hasSucceeded, isOversold, isExact, countsOnce,
+    competitors: haveMet ? competitors : 0,
+    doubt: isOversold ? undefined : doubt,
+  };
 }
 
-/** @param {import('./notes.js').Count} [count] is missing if it could not be read @returns {Tickets} */
-function byCount(count) {
-  const tickets = count ? count.after - count.before : 0;
+/**
+ * Counts the buyers who came together, were more than the free seats, and got a ticket or "sold out".
+ * @param {Reading[]} readings @param {number} freeSeats @param {Shop} shop
+ */
+function competitorsIn(readings, freeSeats, { hasNamedSeats }) {
+  // The buyers after the rush show what "sold out" looks like. Some shops say it with a 500.
+  const examples = readings.filter(({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500));
+  /** @param {Reading} answer */
+  function hasCompeted({ kind, reason, shape, status, isNamed }) {
+    if (reason) return reason === 'sold out';
+    if (kind === 'sale' || kind === 'order') return true;
+    return examples.some((example) => example.shape === shape || (isNamed && example.status === status));
+  }
+  const rush = readings.filter(({ step }) => step === 'rush');
+  const competitors = [];
+  for (const seat of hasNamedSeats ? new Set(rush.map(({ buyer }) => buyer.seat)) : [0]) {
+    const answers = rush.filter((answer) => (!seat || answer.buyer.seat === seat) && hasCompeted(answer));
+    let free = seat ? 1 : freeSeats;
+    for (const round of [0, 1]) {
+      const group = answers.filter(({ retry = 0 }) => retry === round);
+      if (free > 0 && group.length > free) competitors.push(...group);
+      free -= ofKind(group, 'sale', 'order').length;
+    }
+  }
+  return { competitors: buyersOf(competitors), stopped: rush.find((answer) => !hasCompeted(answer)) };
+}
+
+/** @param {Count} count @param {Reading[]} readings @param {Reading[]} early @param {Shop} shop @returns {Tickets} */
+function byCount({ before, after, secondTickets }, readings, early, shop) {
+  const tickets = after - before;
+  const sales = ofKind(readings, 'sale');
+  const sure = sales.length + secondTickets;
+  const later = readings.filter((answer) => answer.kind !== 'refusal' && !early.includes(answer));
+  const possible = buyersOf(early) + secondTickets + later.length;
+  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also gets is no sign of one.
+  const last = lastOf(readings)?.buyer.number;
+  const errors = readings.filter((answer) => isLost(answer) && answer.buyer.number === last).map(({ shape }) => shape);
+  const unclear = ofKind(readings, 'unknown').filter(({ shape }) => !errors.includes(shape));
+  const agrees = tickets === sure || (tickets <= possible && tickets >= buyersOf([...sales, ...unclear]) + secondTickets);
+  const conflict = agrees ? '' : `The count and the answers disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
+    (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
+  if (tickets > possible) {
+    return { least: sales.length, most: tickets, secondTickets: 0, conflict, doubt: 'Does the count include a waiting list?' };
+  }
   let doubt;
   if (tickets < 0) doubt = 'The count went down. It must be the number of tickets, not of free seats.';
   else if (tickets < SEATS) {
     doubt = `The count rose by only ${tickets}. Check that it counts these tickets. ${CHECK_SEATS} ` +
       `For a slow queue, add ${setting('COUNT_WAIT', '10')}.`;
+  } else if (!agrees) {
+    doubt = `If each seat has one row, the count hides an oversell. If your shop queues its orders, add ${setting('QUEUED')}.`;
   }
-  return { least: tickets, most: tickets, hasSecondTicket: Boolean(count?.hasSecondTicket), doubt };
+  const sharedSeat = agrees ? sharedSeatOf(sales, shop) : undefined;
+  return { least: tickets, most: Math.max(tickets, sure), secondTickets, sharedSeat, conflict, doubt };
 }
 
-/** @param {Reading[]} readings @param {boolean} isSoldOut @param {boolean} hasNamedSeats @returns {Tickets} */
-function byAnswers(readings, isSoldOut, hasNamedSeats) {
+/** @param {Reading[]} readings @param {boolean} isSoldOut @param {Shop} shop @returns {Tickets} */
+function byAnswers(readings, isSoldOut, shop) {
   const sure = ofKind(readings, 'sale', 'second ticket');
-  const possible = [...sure, ...ofKind(readings, 'unclear repeat', 'unknown')];
-  const mayOversell = possible.length > SEATS || (hasNamedSeats && Boolean(sharedSeatOf(possible)));
+  const possible = [...sure, ...ofKind(readings, 'order', 'unclear repeat', 'unknown')];
+  const mayOversell = possible.length > SEATS || Boolean(sharedSeatOf(possible, shop));
   const doubt = doubtOf(readings, possible.length, mayOversell, isSoldOut);
-  // The shop is sold out with fewer buyers than seats, so the repeats have taken the others.
-  const repeatsWithSeat = doubt ? 0 : possible.length - new Set(possible.map(({ buyer }) => buyer.number)).size;
   return {
     least: sure.length + (doubt ? 0 : ofKind(readings, 'unclear repeat').length),
     most: possible.length,
-    hasSecondTicket: repeatsWithSeat > 0 || ofKind(readings, 'second ticket').length > 0,
-    sharedSeat: hasNamedSeats ? sharedSeatOf(sure) : undefined,
+    // If the shop is sold out with fewer buyers than seats, the repeats have taken the others.
+    secondTickets: doubt ? ofKind(readings, 'second ticket').length : possible.length - buyersOf(possible),
+    sharedSeat: sharedSeatOf(sure, shop),
     doubt,
   };
 }
@@ -87,17 +140,11 @@ function byAnswers(readings, isSoldOut, hasNamedSeats) {
  */
 function doubtOf(readings, most, mayOversell, isSoldOut) {
   const unknown = ofKind(readings, 'unknown');
-  const lost = new Set(unknown.filter(isLost).map(({ buyer }) => buyer.number)).size;
-  const checkRequest = `Reset the stock, and check the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
-    'For a login or a cart, see `loadtest race --init`.';
-  const tryFewer = unknown.some(({ status }) => !status) ? ` A small server may need fewer ${setting('BUYERS')}.` : '';
-  if (lost) return `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.${tryFewer}`;
-  if (most === 0) return `Nothing was sold. ${checkRequest}`;
-  if (mayOversell && unknown.some(({ status }) => status === 202)) return 'The shop answers 202, so it may decide later who gets a ticket.';
+  if (unknown.some(isLost)) return aboutLost(unknown);
+  if (mayOversell && ofKind(readings, 'order').length) return 'The shop may decide later who gets a ticket.';
   if (!isSoldOut) {
-    return `The shop never seemed to sell out. It may queue its orders, sell without a limit, or refuse all buyers. ${checkRequest}\n` +
-      `The last buyer got: ${oneLine(lastOf(readings)?.text ?? '', 58)}\n` +
-      `If that is a refusal, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
+    return `The shop never seemed to sell out. It may queue its orders, sell without a limit, or refuse all buyers. ${CHECK_REQUEST}\n` +
+      `If the table shows a refusal, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
   }
   if (most < SEATS) return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${CHECK_SEATS}`;
   if (!mayOversell) return undefined;
@@ -105,9 +152,31 @@ function doubtOf(readings, most, mayOversell, isSoldOut) {
   return `No id shows whether a repeated purchase took a seat. Reset the stock, and add ${setting('TWICE', '0')}.`;
 }
 
-/** Returns a seat that several of these answers are for, and their number. @param {Reading[]} sales */
-function sharedSeatOf(sales) {
+/** @param {Reading[]} readings */
+function whyNoSuccess(readings) {
+  const first = readings.find(isLost) ?? readings[0];
+  if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
+  const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
+  return `No purchase succeeded. The shop answered:\n${oneLine(first.text, 500)}\n${login}` +
+    (isLost(first) ? aboutLost(readings) : CHECK_REQUEST);
+}
+
+/** @param {Reading} [stopped] an answer of the rush that is neither a sale nor "sold out" */
+function whyNoCompetition(stopped) {
+  if (!stopped) return 'No seat was free for the rush.';
+  return `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
+    `Remove that obstacle. If it means that another buyer was faster, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
+}
+
+/** @param {Reading[]} readings */
+function aboutLost(readings) {
+  const tryFewer = readings.some(({ status }) => !status) ? ` A small server may need fewer ${setting('BUYERS')}.` : '';
+  return `${amount(buyersOf(readings.filter(isLost)), 'purchase')} got no clear answer, and may have a ticket.${tryFewer}`;
+}
+
+/** Returns a named seat that several of these answers are for, and their number. @param {Reading[]} sales @param {Shop} shop */
+function sharedSeatOf(sales, { hasNamedSeats }) {
   const seats = sales.map(({ buyer }) => buyer.seat).sort((a, b) => a - b);
   const shared = seats.find((seat, at) => seat === seats[at + 1]);
-  return shared ? [shared, seats.filter((seat) => seat === shared).length] : undefined;
+  return hasNamedSeats && shared ? [shared, seats.filter((seat) => seat === shared).length] : undefined;
 }

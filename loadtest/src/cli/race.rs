@@ -32,7 +32,7 @@ You can paste a browser's "Copy as cURL" behind `loadtest race --seats 10`.
 All buyers then share your login, and the shop cannot replace a pasted cookie.
 
 Exit status (docs/your-service.md explains the results):
-  0  no race was found
+  0  buyers competed for a free seat, and no race was found
   1  oversold, or a repeated purchase got a second ticket
   2  unknown
   3  wrong usage, a problem of the environment, or the run was cut short"#;
@@ -125,7 +125,7 @@ pub struct RaceArgs {
     #[arg(short = 'k', long, env = "LOADTEST_RACE_INSECURE", value_parser = FalseyValueParser::new())]
     pub insecure: bool,
 
-    /// Read the number of tickets from this URL, and let it decide; URL#sold takes one field of JSON. It gets your headers
+    /// Read the number of tickets from this URL, and compare it with the answers; URL#sold takes one field of JSON. It gets your headers
     /// and cookies only if it has the scheme, host and port of the purchase
     #[arg(long, env = "LOADTEST_RACE_COUNT", hide_env_values = true, value_name = "URL")]
     pub count: Option<String>,
@@ -141,11 +141,16 @@ pub struct RaceArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
     pub count_wait: Option<u32>,
 
+    /// The shop answers first, and decides later who gets a ticket, so only the count shows the tickets. Not needed if it
+    /// answers 202
+    #[arg(long, env = "LOADTEST_RACE_QUEUED", value_parser = FalseyValueParser::new())]
+    pub queued: bool,
+
     /// A text that only a sale has, in its answer or in the URL that it redirects to
     #[arg(long, env = "LOADTEST_RACE_SOLD_TEXT", value_name = "TEXT")]
     pub sold_text: Option<String>,
 
-    /// A text that only a refusal has, whatever its status is
+    /// A text that means "sold out" or "another buyer was faster", whatever the status is
     #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT", allow_negative_numbers = true)]
     pub refused_text: Option<String>,
 

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use kit_output::errln;
 
 const SCRIPT: &str = include_str!("../../scripts/own-shop.js");
 const MODULES: &[(&str, &str)] = &[
@@ -27,7 +28,7 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     let folder = script.with_file_name("race");
     for (name, text) in MODULES {
         ensure!(
-            !fs::read(folder.join(name)).is_ok_and(|found| found != text.as_bytes()),
+            !differs(&folder.join(name), text),
             "--init: the folder {} has another {name}; move that folder away",
             folder.display()
         );
@@ -38,24 +39,34 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     missing.try_for_each(|(name, text)| create(&folder.join(name), text))
 }
 
-/// Refuses another k6 script before it buys anything, and one that would ignore the count.
+/// Refuses another k6 script before it buys anything, and one that would ignore the count. Warns of other rules.
 pub(super) fn check(script: &Path, needs_count: bool) -> anyhow::Result<()> {
     let name = script.display();
     ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
     let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
-    if text.contains("race/run.js") {
-        return Ok(());
-    }
+    let folder = script.with_file_name("race");
+    let has_modules = text.contains("race/run.js");
     // Earlier releases wrote all code into the one file.
     ensure!(
-        text.contains(super::VERDICT_FILE),
+        has_modules || text.contains(super::VERDICT_FILE),
         "--script: {name} is not from --init; run it with `loadtest run`"
     );
     ensure!(
-        !needs_count,
+        has_modules || !needs_count,
         "--script: {name} is too old for a count; copy its object `shop` into a new file from --init"
     );
+    if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
+        errln!(
+            "Warning: {name} does not use the rules of this release, so it may pass a shop that they would not. \
+             Run --init in an empty folder, and copy your object `shop` into the new script."
+        );
+    }
     Ok(())
+}
+
+/// Whether something else than this text is at the path.
+fn differs(path: &Path, text: &str) -> bool {
+    path.exists() && !fs::read(path).is_ok_and(|found| found == text.as_bytes())
 }
 
 fn create(path: &Path, text: &str) -> anyhow::Result<()> {

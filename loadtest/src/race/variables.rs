@@ -36,6 +36,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
         ("REFUSED_TEXT", args.refused_text.clone()),
         ("COUNT_URL", count.transpose()?),
         ("COUNT_WAIT", number(args.count_wait)),
+        ("QUEUED", args.queued.then(|| "1".to_owned())),
     ];
     let mut variables: Vec<_> =
         of_flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();

@@ -27,7 +27,8 @@ async fn the_number_of_a_command_decides() {
         ("%d", "8; exit 1", 2, "the command has failed"),
     ];
     for_each_at_once(cases, async |(format, after, status, words)| {
-        let shop = Shop::start(ONE_SEAT).await;
+        let stock = if after == "9" { Stock::OneTooMany } else { Stock::Correct };
+        let shop = Shop::start(Traits { stock, ..ONE_SEAT }).await;
         let (exit, text) = race(&shop, &["--count-command", &printing(format, after)]).await;
         assert!(exit == Some(status) && text.contains(words) && !text.contains("counted answers"), "{text}");
     })

@@ -77,6 +77,28 @@ async fn scripts_share_their_modules_and_a_changed_module_is_kept() {
 }
 
 #[tokio::test]
+async fn init_fails_if_a_folder_has_the_name_of_a_module() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(folder.path().join("race/run.js")).unwrap();
+    let (status, text) = loadtest("race --init", folder.path()).await;
+    assert!(status == Some(3) && !text.contains("Wrote"), "{text}");
+}
+
+#[tokio::test]
+async fn a_script_with_other_modules_runs_with_a_warning() {
+    for_each_at_once(["", "// another release"], async |change| {
+        let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+        let module = folder.path().join("race/verdict.js");
+        std::fs::write(&module, std::fs::read_to_string(&module).unwrap() + change).unwrap();
+        let (status, text) =
+            loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
+        assert_eq!((status, text.contains("rules of this release")), (Some(0), !change.is_empty()), "{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
@@ -122,6 +144,7 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         if (cart.status !== 201) return cart;
         purchase.url = '/login/0';
       },";
+    let cart_without_tag = cart.replace("together", "apart") + count;
     let hidden = Traits { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
     let cases = [
         (CORRECT, login, 0, "No oversell"),
@@ -129,6 +152,7 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         (Traits { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
         (hidden, count, 1, "sold 4 tickets for 1 seat"),
         (ONE_SEAT, cart, 0, "No oversell"),
+        (Traits { seats: 4, ..CORRECT }, &cart_without_tag, 2, "give it the tag"),
         (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "has failed: no login"),
         (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
     ];

@@ -3,5 +3,6 @@
 mod answers;
 mod count;
 mod flags;
+mod passes;
 pub(crate) mod shop;
 mod verdicts;

@@ -1,6 +1,7 @@
 //! A shop that is made from traits. It causes its races itself, and its records are the truth.
 
 use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::extract::{Path, State};
@@ -80,6 +81,22 @@ pub(crate) enum Trouble {
     HidesOversell,
     /// It answers each order of the rush like a sale, and drops those without a seat later.
     Queues,
+    /// It answers 500 after each sale.
+    FailsAfterSale,
+    /// The same, but only in the rush.
+    FailsAfterSaleInRush,
+    /// Only one buyer of the rush gets past its protection against bots. The others get this status.
+    StopsBots(u16),
+}
+
+/// What `/count` counts.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Rows {
+    Tickets,
+    /// A second buyer of a seat overwrites the first.
+    OnePerSeat,
+    /// Each buyer who was refused has a row, too.
+    WithWaitingList,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -93,6 +110,7 @@ pub(crate) struct Traits {
     pub(crate) noise: Option<&'static str>,
     pub(crate) refusal: Refusal,
     pub(crate) trouble: Trouble,
+    pub(crate) rows: Rows,
     pub(crate) sale_status: u16,
     /// The seed of the random words in its answers.
     pub(crate) language: u64,
@@ -107,6 +125,7 @@ pub(crate) const CORRECT: Traits = Traits {
     noise: None,
     refusal: Refusal::Status(409),
     trouble: Trouble::None,
+    rows: Rows::Tickets,
     sale_status: 201,
     language: 0,
 };
@@ -151,6 +170,7 @@ pub(crate) struct Shop {
     pub(crate) requests: Mutex<Vec<Request>>,
     traits: Traits,
     tickets: Mutex<Vec<Request>>,
+    has_confirmed: AtomicBool,
     pair: Barrier,
     rush: Barrier,
 }
@@ -168,13 +188,23 @@ impl Shop {
         let origin = format!("http://{}", listener.local_addr().unwrap());
         let url = format!("{origin}/buy/{{buyer}}/{seat}");
         let (pair, rush) = (Barrier::new(2), Barrier::new(traits.buyers()));
-        let (requests, tickets, headers_of_count) = Default::default();
-        let shop = Arc::new(Self { origin, url, headers_of_count, requests, traits, tickets, pair, rush });
+        let (requests, tickets, headers_of_count, has_confirmed) = Default::default();
+        let shop = Arc::new(Self {
+            origin,
+            url,
+            headers_of_count,
+            requests,
+            traits,
+            tickets,
+            has_confirmed,
+            pair,
+            rush,
+        });
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{seat}", any(answer))
             .route("/login/{user}", any(login))
-            .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.sold()).to_string()))
+            .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.rows()).to_string()))
             .route("/stock", get(stock))
             .route("/orders/{id}", get(async || page("Thank you")))
             .route("/basket", get(async move || page(&traits.words_of_refusal())));
@@ -188,6 +218,25 @@ impl Shop {
 
     pub(crate) fn sold(&self) -> usize {
         self.tickets.lock().unwrap().len()
+    }
+
+    /// Whether any buyer has received the answer of a sale.
+    pub(crate) fn has_confirmed(&self) -> bool {
+        self.has_confirmed.load(Ordering::Relaxed)
+    }
+
+    fn rows(&self) -> usize {
+        let Traits { rows, seats, has_named_seats, .. } = self.traits;
+        match rows {
+            Rows::Tickets => self.sold(),
+            Rows::OnePerSeat if has_named_seats => (1..=seats).filter(|&seat| self.taken(seat) > 0).count(),
+            Rows::OnePerSeat => self.sold().min(seats),
+            Rows::WithWaitingList => {
+                let buyers: HashSet<_> =
+                    self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
+                buyers.len() + self.second_tickets()
+            }
+        }
     }
 
     pub(crate) fn is_oversold(&self) -> bool {
@@ -233,7 +282,7 @@ impl Shop {
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
         let is_in_pair = attempt <= 2 && self.traits.clicks_twice(request.buyer);
-        if is_in_rush {
+        if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
             self.rush.wait().await;
         } else if is_in_pair && trouble != Trouble::LimitsRate {
             self.pair.wait().await;
@@ -262,6 +311,7 @@ impl Shop {
     }
 
     fn sale(&self, status: u16, id: usize, request: &Request) -> Response {
+        self.has_confirmed.store(true, Ordering::Relaxed);
         let body = match self.traits.ids {
             Ids::Plain => json!({ "id": id, "sold_out": false }),
             Ids::BesideProduct => json!({ "product": { "id": "p1" }, "order": { "id": id } }),
@@ -321,7 +371,20 @@ async fn answer(
     if trouble == Trouble::LimitsRate && attempt == 1 {
         return code(429).into_response();
     }
+    if let Trouble::StopsBots(status) = trouble
+        && shop.is_in_rush(buyer, 1)
+    {
+        if attempt == 1 {
+            shop.rush.wait().await;
+        }
+        if buyer > shop.traits.twice() + 1 {
+            return shop.json(status, json!({ "captcha": "needed" }));
+        }
+    }
+    let fails = trouble == Trouble::FailsAfterSale
+        || (trouble == Trouble::FailsAfterSaleInRush && shop.is_in_rush(buyer, 1));
     match shop.buy(&request, attempt).await {
+        Outcome::Sold(_) | Outcome::Repeated(_) if fails => code(500).into_response(),
         _ if trouble == Trouble::LosesAnswers && attempt == 1 => code(503).into_response(),
         // This ends the task of the connection, and prints nothing.
         Outcome::Sold(_) if trouble == Trouble::Crashes && shop.is_in_rush(buyer, attempt) => {

@@ -4,7 +4,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::shop::{CORRECT, Ids, Keys, Refusal, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
 use crate::{command, for_each_at_once, run};
 
 fn generate(seed: u64) -> Traits {
@@ -59,24 +59,27 @@ fn generate(seed: u64) -> Traits {
         noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(random).unwrap(),
         refusal: *refusals.choose(random).unwrap(),
         trouble: if random.random_bool(0.4) { *troubles.choose(random).unwrap() } else { Trouble::None },
+        rows: Rows::Tickets,
         sale_status: *[200, 201].choose(random).unwrap(),
         language: seed,
     }
 }
 
 /// Returns the exit status and the output, after it has checked that both are true.
-async fn race(traits: Traits, has_count: bool) -> (i32, String) {
+pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
     let shop = Shop::start(traits).await;
     let mut command = command(&format!("race {}", shop.flags()), "/".as_ref());
     if has_count {
         command.args(["--count", &format!("{}/count", shop.origin), "--count-wait=0"]);
+        command.args((traits.trouble == Trouble::Queues && traits.sale_status != 202).then_some("--queued"));
     }
     if matches!(traits.refusal, Refusal::Status(429 | 500)) {
         // Without the text, these are retried for seconds, and a 500 may hide a ticket.
         command.args(["--refused-text", &traits.words_of_refusal()]);
     }
     let (status, text) = run(&mut command).await;
-    assert_eq!(text.contains("counted answers") && text.contains("--count-command"), !has_count, "{text}");
+    let suggests_count = text.contains("counted answers") && text.contains("--count-command");
+    assert_eq!(suggests_count, !has_count && shop.has_confirmed(), "{traits:?}\n{text}");
     let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
     assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
     assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
@@ -95,7 +98,8 @@ async fn race(traits: Traits, has_count: bool) -> (i32, String) {
             text.contains("shop sold") && !text.contains("sold at "),
             text.contains(&format!("shop sold {} ", shop.sold())),
         ),
-        (status == Some(0), !is_oversold && !has_second_ticket),
+        (text.contains("No purchase succeeded"), !shop.has_confirmed()),
+        (status == Some(0), !is_oversold && !has_second_ticket && shop.has_confirmed()),
         (status == Some(1), is_oversold || has_second_ticket),
     ];
     let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
@@ -104,15 +108,23 @@ async fn race(traits: Traits, has_count: bool) -> (i32, String) {
 }
 
 /// `RACE_SEEDS=100..500` tries other shops.
-#[tokio::test]
-async fn a_generated_shop_gets_a_true_verdict() {
+fn seeds() -> std::ops::Range<u64> {
     let usual = if thorough::enabled!() { "0..80" } else { "0..12" };
     let seeds = std::env::var("RACE_SEEDS").unwrap_or(usual.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
-    for_each_at_once(first.parse().unwrap()..end.parse().unwrap(), async |seed: u64| {
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+#[tokio::test]
+async fn a_generated_shop_gets_a_true_verdict() {
+    for_each_at_once(seeds(), async |seed| {
         let mut traits = generate(seed);
         let (_, text) = race(traits, true).await;
-        assert!(!text.contains("Unknown") && !text.contains("sold at "), "seed {seed}: {traits:?}\n{text}");
+        let is_clear = !text.contains("Unknown") && !text.contains("sold at ");
+        // A count needs answers to agree with. A crash can remove the only answer that tells a sale from a refusal.
+        let lacks_a_sale = text.contains("No purchase succeeded")
+            || (traits.trouble == Trouble::Crashes && text.contains("but 0 sales"));
+        assert!(is_clear || lacks_a_sale, "seed {seed}: {traits:?}\n{text}");
 
         // No answer shows these oversells: the extra ticket is that of a lost copy of a double click.
         let loses_copies = traits.trouble == Trouble::LosesAnswers && traits.keys == Keys::Race;
@@ -132,6 +144,35 @@ async fn a_generated_shop_gets_a_true_verdict() {
             status != 2 || !answers_all || (!has_ids && traits.seats > 1),
             "seed {seed}: {traits:?}\n{text}"
         );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() {
+    let kinds = [
+        (Rows::OnePerSeat, Trouble::None),
+        (Rows::OnePerSeat, Trouble::FailsAfterSale),
+        (Rows::OnePerSeat, Trouble::FailsAfterSaleInRush),
+        (Rows::WithWaitingList, Trouble::None),
+        (Rows::Tickets, Trouble::StopsBots(403)),
+        (Rows::Tickets, Trouble::Queues),
+    ];
+    for_each_at_once(seeds().zip(kinds.into_iter().cycle()), async |(seed, (rows, trouble))| {
+        let mut traits = Traits { rows, trouble, ..generate(seed) };
+        if trouble == Trouble::Queues {
+            (traits.sale_status, traits.ids) = (202, Ids::Plain);
+        }
+        // This checks that each sentence is true, so a wrong shop cannot pass.
+        let (status, text) = race(traits, true).await;
+        let is_right = traits.stock == Stock::Correct && !matches!(traits.keys, Keys::Race | Keys::Ignores);
+        let is_expected = match (rows, trouble) {
+            (Rows::WithWaitingList, _) => status != 0 && text.contains("disagree"),
+            (_, Trouble::FailsAfterSale | Trouble::StopsBots(_)) => status != 0,
+            (_, Trouble::FailsAfterSaleInRush) if traits.seats == 1 => status != 0,
+            _ => status == 0 || !is_right,
+        };
+        assert!(is_expected, "seed {seed}: {traits:?}\n{text}");
     })
     .await;
 }
