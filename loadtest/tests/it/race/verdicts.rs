@@ -79,7 +79,7 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
     }
     let (status, text) = run(&mut command).await;
     let suggests_count = text.contains("counted answers") && text.contains("--count-command");
-    assert_eq!(suggests_count, !has_count && shop.has_confirmed(), "{traits:?}\n{text}");
+    assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{traits:?}\n{text}");
     let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
     assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
     assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
@@ -121,9 +121,10 @@ async fn a_generated_shop_gets_a_true_verdict() {
         let mut traits = generate(seed);
         let (_, text) = race(traits, true).await;
         let is_clear = !text.contains("Unknown") && !text.contains("sold at ");
-        // A count needs answers to agree with. A crash can remove the only answer that tells a sale from a refusal.
+        // A count needs answers to agree with. A lost answer can be the only one that tells a sale from a refusal.
         let lacks_a_sale = text.contains("No purchase succeeded")
-            || (traits.trouble == Trouble::Crashes && text.contains("but 0 sales"));
+            || (matches!(traits.trouble, Trouble::Crashes | Trouble::LosesAnswers)
+                && text.contains("but 0 sales"));
         assert!(is_clear || lacks_a_sale, "seed {seed}: {traits:?}\n{text}");
 
         // No answer shows these oversells: the extra ticket is that of a lost copy of a double click.
