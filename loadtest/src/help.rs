@@ -94,7 +94,7 @@ pub(crate) const HELP: Help = Help {
     ],
     headings: &[
         ("The purchase", "--request --header --data --data-raw --data-binary --cookie --insecure"),
-        ("The verdict", "--count --count-command --count-wait --sold-text --refused-text"),
+        ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
             "The load",
             "--seats --buyers --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --seconds --seed --retry-ms --no-storm",

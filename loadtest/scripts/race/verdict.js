@@ -96,7 +96,7 @@ function byCount({ before, after, secondTickets }, readings, early, shop) {
   const sure = sales.length + secondTickets;
   const later = readings.filter((answer) => answer.kind !== 'refusal' && !early.includes(answer));
   const possible = buyersOf(early) + secondTickets + later.length;
-  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also gets is no sign of one.
+  // The count must show that all unclear answers have a ticket, or none. An error that the last buyer also gets is ignored.
   const last = lastOf(readings)?.buyer.number;
   const errors = readings.filter((answer) => isLost(answer) && answer.buyer.number === last).map(({ shape }) => shape);
   const unclear = ofKind(readings, 'unknown').filter(({ shape }) => !errors.includes(shape));
