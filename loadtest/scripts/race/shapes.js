@@ -95,6 +95,13 @@ function withCodes(answers) {
   });
 }
 
+/** Whether two answers have the same shape, and agree in each value that is a code. @param {Shaped} one @param {Shaped} other @param {Shaped[]} all */
+export function hasSameCodes(one, other, all) {
+  const alike = all.filter(({ shape }) => shape === one.shape);
+  const isCode = (/** @type {string} */ place) => new Set(alike.map((it) => valueAt(it, place))).size <= Math.min(CODES_MAX, alike.length / 2);
+  return one.shape === other.shape && Object.keys(one.words).filter(isCode).every((place) => valueAt(one, place) === valueAt(other, place));
+}
+
 /** Whether a number falls by up to one with each sale, as the free seats do. @param {Answer[]} sales @param {string} place */
 export function countsDown(sales, place) {
   const numbers = sales.map((sale) => Number(valueAt(sale, place) || NaN));

@@ -3,7 +3,7 @@
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
 import { BUYERS, IS_QUEUED, SEATS, TWICE, setting } from './settings.js';
-import { lastOf } from './shapes.js';
+import { hasSameCodes, lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
 
@@ -70,10 +70,11 @@ function competitorsIn(readings, freeSeats, { hasNamedSeats }) {
   // The buyers after the rush show what "sold out" looks like. Some shops say it with a 500.
   const examples = readings.filter(({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500));
   /** @param {Reading} answer */
-  function hasCompeted({ kind, reason, shape, status, isNamed }) {
+  function hasCompeted(answer) {
+    const { kind, reason, status, isNamed } = answer;
     if (reason) return reason === 'sold out';
     if (kind === 'sale' || kind === 'order') return true;
-    return examples.some((example) => example.shape === shape || (isNamed && example.status === status));
+    return examples.some((example) => hasSameCodes(answer, example, readings) || (isNamed && example.status === status));
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];
@@ -104,7 +105,7 @@ function byCount({ before, after, secondTickets }, readings, early, shop) {
   const conflict = agrees ? '' : `The count and the answers disagree: ${amount(tickets, 'ticket')}, but ${amount(sales.length, 'sale')}` +
     (unclear.length ? ` and ${buyersOf(unclear)} unclear.` : '.');
   if (tickets > possible) {
-    return { least: sales.length, most: tickets, secondTickets: 0, conflict, doubt: 'Does the count include a waiting list?' };
+    return { least: sales.length, most: tickets, secondTickets: 0, conflict, doubt: 'Unless the count includes a waiting list, that is an oversell.' };
   }
   let doubt;
   if (tickets < 0) doubt = 'The count went down. It must be the number of tickets, not of free seats.';
@@ -157,7 +158,7 @@ function whyNoSuccess(readings) {
   const first = readings.find(isLost) ?? readings[0];
   if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
   const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
-  return `No purchase succeeded. The shop answered:\n${oneLine(first.text, 500)}\n${login}` +
+  return `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
     (isLost(first) ? aboutLost(readings) : CHECK_REQUEST);
 }
 

@@ -8,7 +8,7 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::{any, get};
 use serde_json::json;
 
-use super::shop::{CORRECT, Keys, Rows, Shop, Stock, Traits, Trouble};
+use super::shop::{CORRECT, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
 use super::verdicts::race;
 use crate::{for_each_at_once, loadtest};
 
@@ -61,6 +61,13 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
         expect(stops_bots, true, 2, answer),
         expect(Traits { trouble: Trouble::StopsBots(409), ..stops_bots }, true, 2, " 0 of them competed"),
         expect(Traits { trouble: Trouble::StopsBots(500), ..stops_bots }, true, 2, " 0 of them competed"),
+        expect(
+            Traits { trouble: Trouble::StopsBots(400), refusal: Refusal::Code, ..stops_bots },
+            false,
+            2,
+            " 0 of them competed"
+        ),
+        expect(Traits { refusal: Refusal::Code, ..CORRECT }, false, 0, " 8 of them competed"),
         expect(CORRECT, false, 0, " 8 of them competed for a free seat"),
     );
 }

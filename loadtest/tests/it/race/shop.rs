@@ -58,6 +58,8 @@ pub(crate) enum Ids {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Refusal {
+    /// Only a number says why.
+    Code,
     Status(u16),
     Page,
     Redirect,
@@ -341,6 +343,7 @@ impl Shop {
                 self.json(200, json!({ "data": { "buy": null }, "errors": [{ "message": words }] }))
             }
             Refusal::Sentence => words.into_response(),
+            Refusal::Code => self.json(400, json!({ "code": 2 })),
             Refusal::Status(status) => self.json(status, json!({ "message": words })),
             Refusal::Page => (StatusCode::FORBIDDEN, page("No \x1b[2Jentry")).into_response(),
             Refusal::Redirect => Redirect::to("/basket").into_response(),
@@ -378,7 +381,9 @@ async fn answer(
             shop.rush.wait().await;
         }
         if buyer > shop.traits.twice() + 1 {
-            return shop.json(status, json!({ "captcha": "needed" }));
+            let has_codes = matches!(shop.traits.refusal, Refusal::Code);
+            return shop
+                .json(status, if has_codes { json!({ "code": 1 }) } else { json!({ "captcha": "needed" }) });
         }
     }
     let fails = trouble == Trouble::FailsAfterSale
