@@ -1,4 +1,4 @@
-//! The databases of the first release (commit 432e785), which had other tables.
+//! The databases of the first release (version 0.1), which had other tables.
 //!
 //! For each service, this module says how to recognize such a database, and how to copy its rows
 //! into the tables of migration 0001. The crate `service-db` runs the conversion.

@@ -8,15 +8,17 @@
 //! Buyer 41 does not arrive before the cut, and buyer 81 not before the election. Usually neither has to wait. But even on a
 //! slow machine, 20 seats are left for the new leader. The old leader stays cut off until all buyers have their answers.
 
+pub(crate) mod course;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
+pub use self::course::{Failover, Leader, Pause};
 use crate::shop::cluster::{Cluster, CutOwner};
-use crate::{Burst, Plan, Progress, Record, RoundReport, Shop, ShopError, judge, round};
+use crate::{Burst, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
 
 /// The seats that the plan must have.
 pub const SEATS: u32 = 100;
@@ -31,43 +33,6 @@ const BUYERS_PER_STEP: usize = BUYERS as usize / 3;
 const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
 const ELECTION_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-
-/// The course of the round. Times are in milliseconds after the first request.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Failover {
-    /// The leader that was cut off, if the shop has confirmed the cut.
-    pub cut: Option<Leader>,
-    /// The leader after it, if the shop has reported one in time.
-    pub elected: Option<Leader>,
-    /// The free seats after the election.
-    pub seats_left: Option<i64>,
-    /// When each buyer arrived, in rising order.
-    pub arrivals_ms: Vec<f64>,
-    /// When each ticket reached its buyer, in rising order.
-    pub sales_ms: Vec<f64>,
-    /// The longest time between two tickets that ended after the cut.
-    pub longest_pause: Option<Pause>,
-}
-
-/// A leader of the lock cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub struct Leader {
-    /// The id of the member.
-    pub member: u64,
-    /// Its term.
-    pub term: u64,
-    /// When the shop confirmed the cut, or reported the election.
-    pub at_ms: f64,
-}
-
-/// A time without a sale.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub struct Pause {
-    /// The last sale before it.
-    pub from_ms: f64,
-    /// Its length.
-    pub length_ms: f64,
-}
 
 /// Lets the buyers arrive one after the other.
 #[derive(Debug)]
@@ -220,22 +185,6 @@ fn explain(error: ShopError) -> ShopError {
 
 fn unavailable(why: &str) -> ShopError {
     ShopError::StrategyUnavailable { detail: why.to_owned() }
-}
-
-impl Failover {
-    /// Adds what the buyers have seen.
-    pub(crate) fn with_sales(mut self, records: &[Record]) -> Self {
-        self.arrivals_ms = records.iter().filter(|it| it.attempt == 0).map(|it| it.sent_ms).collect();
-        self.arrivals_ms.sort_by(f64::total_cmp);
-        self.sales_ms =
-            records.iter().filter(|it| it.answer.is_completed()).map(Record::answered_ms).collect();
-        self.sales_ms.sort_by(f64::total_cmp);
-        let after_cut =
-            self.sales_ms.windows(2).filter(|pair| self.cut.is_some_and(|cut| pair[1] > cut.at_ms));
-        let pauses = after_cut.map(|pair| Pause { from_ms: pair[0], length_ms: pair[1] - pair[0] });
-        self.longest_pause = pauses.max_by(|a, b| a.length_ms.total_cmp(&b.length_ms));
-        self
-    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use ticketing_types::audit::{AuditReport, Invariant};
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::words::{reason_of_round, reason_of_strategy};
-use crate::failover::Failover;
+use crate::failover::course::Failover;
 use crate::stats::{Percentiles, ServedWithin, median};
 use crate::{
     Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport, StrategyVerdict,

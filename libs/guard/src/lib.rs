@@ -57,4 +57,5 @@ pub use queue::Mutexes;
 pub use service_kit::{Attempts, pause_after};
 
 /// The earlier name of [`ClientConnection`].
-pub use connection::ClientConnection as Client;
+#[deprecated(since = "0.6.0", note = "use `ClientConnection`")]
+pub type Client = ClientConnection;

@@ -88,6 +88,11 @@ pub use tasks::{Tasks, repeat};
 
 /// The earlier names of [`Slot`] and [`Slots`].
 pub mod seats {
-    pub use crate::slots::{Slot as Seat, Slots as Seats};
+    /// The earlier name of [`Slot`](crate::Slot).
+    #[deprecated(since = "0.6.0", note = "use `Slot`")]
+    pub type Seat = crate::Slot;
+    /// The earlier name of [`Slots`](crate::Slots).
+    #[deprecated(since = "0.6.0", note = "use `Slots`")]
+    pub type Seats = crate::Slots;
 }
-pub use seats::{Seat, Seats};
+pub use seats::*;

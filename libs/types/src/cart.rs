@@ -39,7 +39,7 @@ impl Cart {
     }
 
     /// Refuses more than [`Cart::TICKETS_MAX`] tickets. Call it for the cart of a new request: reading JSON does not, because
-    /// the release 432e785 has stored larger carts.
+    /// version 0.1 has stored larger carts.
     pub fn check_size(&self) -> Result<(), Invalid> {
         if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
             return Err(Invalid::expected("a cart has at most 10 tickets, all lines together"));

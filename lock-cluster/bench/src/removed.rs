@@ -1,4 +1,4 @@
-//! Names what replaces the commands and flags of the release 432e785.
+//! Names what replaces the commands and flags of version 0.1.
 
 use clap::error::{ContextKind, ErrorKind};
 

@@ -11,8 +11,9 @@ use tokio::time::Instant;
 
 use crate::config::ClientConfig;
 use crate::error::LockError;
+use crate::link::Reply;
 use crate::rules::NodeUrl;
-use crate::transport::{Reply, Transport, read_problem, root_cause};
+use crate::transport::{Transport, read_problem, root_cause};
 
 /// How long a node may take for its status: a new connection and a request on the slowest network.
 const STATUS_MAX: Duration = Duration::from_secs(5);

@@ -13,7 +13,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::pipe::Pipe;
-use crate::transport::Reply;
+
+/// The reply of one node: its answer, or why there is none.
+pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
 /// Calls wait for a new pipe until it is this old, so a missing machine does not use up their time.
 const WAIT_MAX: Duration = Duration::from_millis(800);

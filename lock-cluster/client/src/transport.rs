@@ -23,16 +23,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::clock;
 use crate::config::ClientConfig;
 use crate::error::LockError;
-use crate::link::Link;
+use crate::link::{Link, Reply};
 use crate::pipe::Pipe;
 use crate::rules::{NodeUrl, Nodes, Route};
 use crate::tries::Tries;
 
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the nodes support.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
-
-/// The reply of one node: its answer, or why there is none.
-pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
 /// How a call has ended.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use crate::out::{say_json, say_line};
 
 /// The same limit as in Linux.
 const LINKS_MAX: usize = 40;
-/// The beginning of a backup of the release 432e785.
+/// The beginning of a backup of version 0.1.
 const BINARY: &[u8] = b"LTBACK01";
 
 pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> anyhow::Result<ExitCode> {
@@ -59,7 +59,7 @@ fn read(file: &Path) -> anyhow::Result<Backup> {
     backup.with_context(|| format!("{} is not a backup", file.display()))
 }
 
-/// Reads a backup of the release 432e785: the length and the checksum of a header, the header, and the state.
+/// Reads a backup of version 0.1: the length and the checksum of a header, the header, and the state.
 fn read_binary(bytes: &[u8]) -> Option<Backup> {
     let (length, bytes) = bytes.split_first_chunk()?;
     let (header_crc, bytes) = bytes.split_first_chunk()?;

@@ -1,4 +1,4 @@
-//! Converts a data directory of the release 432e785 (`lock-node 2`), with its members, sessions, locks and tokens.
+//! Converts a data directory of version 0.1 (`lock-node 2`), with its members, sessions, locks and tokens.
 //!
 //! 1. The log and the snapshot are written in today's format, to the folder `converted`.
 //! 2. The file `identity` is replaced. This is the commit: until then, the old release can still use the directory.

@@ -15,8 +15,8 @@ use rand::seq::IndexedRandom;
 use crate::client::Caller;
 use crate::cluster::Member;
 use crate::history::Observation;
-use crate::network::Endpoint;
 use crate::runtime::{Scope, SimRt};
+use crate::site::Endpoint;
 use crate::world::{World, member};
 
 /// The administrator's endpoint. Its connections never fail.

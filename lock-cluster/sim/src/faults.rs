@@ -11,8 +11,9 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use crate::network::{Endpoint, Weather};
+use crate::network::Weather;
 use crate::runtime::{Scope, SimRt};
+use crate::site::Endpoint;
 use crate::world::World;
 
 /// The time between two faults.

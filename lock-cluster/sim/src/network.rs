@@ -18,11 +18,8 @@ use tokio::sync::oneshot;
 
 use crate::cluster::Member;
 use crate::runtime::{Scope, SimRt};
-use crate::site::Site;
+use crate::site::{Endpoint, Site};
 use crate::trace::Trace;
-
-/// Nodes by their ids, clients from 101.
-pub(crate) type Endpoint = u64;
 
 /// The delays of a normal message, of a slow one, and of one in ten slow ones: TCP repeats a lost packet after seconds.
 const DELAY_US: Range<u64> = 200..2_000;

@@ -8,8 +8,9 @@ use openraft::AsyncRuntime;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::mpsc;
 
-use crate::network::{Endpoint, Weather};
+use crate::network::Weather;
 use crate::runtime::{Scope, SimRt};
+use crate::site::Endpoint;
 use crate::world::World;
 
 /// Time for messages that are still delayed, for new connections, and for two elections.

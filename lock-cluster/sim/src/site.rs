@@ -7,8 +7,10 @@ use lock_node::Timing;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::network::Endpoint;
 use crate::plan::Plan;
+
+/// Nodes by their ids, clients from 101.
+pub(crate) type Endpoint = u64;
 
 /// The lasting delays of a run. The default has none: one rack with fast disks.
 #[derive(Clone, Debug, Default)]

@@ -13,9 +13,10 @@ use rand::{RngExt, SeedableRng};
 use crate::client::{Caller, Client, Recorder};
 use crate::cluster::{Agreement, Machine, Member};
 use crate::disk::Disk;
-use crate::network::{Endpoint, Network, Weather, name};
+use crate::network::{Network, Weather, name};
 use crate::plan::Plan;
 use crate::runtime::{Scope, SimRt, true_ns};
+use crate::site::Endpoint;
 use crate::site::Site;
 use crate::trace::Trace;
 

@@ -12,8 +12,8 @@ use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::{Strategy, default};
 
-/// The name in version 0.3.0.
-pub use self::ShopConfig as SuiteConfig;
+#[expect(deprecated, reason = "it was also offered here")]
+pub use crate::compat::SuiteConfig;
 
 /// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]

@@ -17,6 +17,7 @@
 //! | `secret` | the secret of the lock nodes and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
+mod compat;
 pub mod config;
 mod embedded;
 pub mod lab;
@@ -38,12 +39,10 @@ use service_kit::{Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
+pub use compat::*;
 pub use config::{Ports, ShopConfig};
 pub use embedded::EmbeddedMember;
 pub use resources::Resources;
-
-/// The names in version 0.3.0.
-pub use self::{Resources as Claim, Shop as Suite, ShopConfig as SuiteConfig};
 
 use crate::own_thread::OwnThread;
 

@@ -45,3 +45,12 @@ pub(crate) use tr;
 pub(crate) fn plural(count: i32) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
+
+/// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
+pub(crate) fn translate(code: &str, lang: Lang) -> String {
+    let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
+    code.split_inclusive('\n')
+        .filter(|line| !line.contains(foreign))
+        .map(|line| line.replacen(own, " ", 1))
+        .collect()
+}

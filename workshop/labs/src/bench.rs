@@ -1,6 +1,5 @@
 //! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate lock nodes, print tables.
 
-use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -52,16 +51,6 @@ pub(crate) struct Bench {
     has_delayed: AtomicBool,
     /// For all programs that the lab starts.
     pub(crate) tether: Tether,
-}
-
-/// The error of a lab that the learner has stopped.
-#[derive(Debug)]
-pub(crate) struct Stopped(pub(crate) Lang);
-
-impl fmt::Display for Stopped {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(words::STOPPED[self.0 as usize])
-    }
 }
 
 impl Bench {

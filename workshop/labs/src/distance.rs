@@ -11,7 +11,7 @@ use futures::future::join_all;
 use ticketing_types::Strategy;
 
 use crate::bench::{Bench, TRIES};
-use crate::lab::{self, Effect, LAST_ROWS};
+use crate::guess::{self, Effect, LAST_ROWS};
 use crate::page::Page;
 use crate::projector::{Findings, Part};
 use crate::second_half::{heading, tell};
@@ -66,7 +66,7 @@ pub(crate) async fn far_nodes(bench: &Bench) -> anyhow::Result<Effect> {
     let findings = Findings::default();
     heading(bench, TITLE).await?;
     bench.show_with(&findings, &title, &page, Part::Question).await?;
-    let guess = lab::ask_below(bench, &page).await?;
+    let guess = guess::ask_below(bench, &page).await?;
 
     bench.show_with(&findings, &title, &page, Part::Experiment { shows_log: false }).await?;
     tell(bench, METHOD).await?;
@@ -76,7 +76,7 @@ pub(crate) async fn far_nodes(bench: &Bench) -> anyhow::Result<Effect> {
     let rows = findings.table.get_or_init(|| rows(bench, &speeds));
     bench.show_with(&findings, &title, &page, Part::Result(right)).await?;
     bench.table(rows).await?;
-    lab::explain(bench, &page, guess, right).await?;
+    guess::explain(bench, &page, guess, right).await?;
     Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
 }
 

@@ -1,40 +1,23 @@
 //! The course of one lab: it opens the shop, takes the guess, runs the experiment, and explains the result.
 
 use anyhow::{anyhow, bail};
-use console::style;
 use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::bench::{Bench, Stopped};
+use crate::bench::Bench;
+use crate::guess::{Effect, ask, explain};
 use crate::page::Page;
+use crate::pager::Stopped;
 use crate::projector::Part;
-use crate::terminal::paragraph;
 use crate::{
-    LabArgs, RightGuess, StartShop, cluster, distance, failover, isolation, locks, money, options, paused,
-    race, slow_work, words,
+    LabArgs, RightGuess, StartShop, cluster, distance, failover, isolation, locks, money, paused, race,
+    slow_work, words,
 };
-
-/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two for the keys.
-pub(crate) const LAST_ROWS: usize = 5;
-
-/// Whether an experiment has shown what its page describes. A race does not happen every time.
-pub(crate) enum Effect {
-    Seen,
-    NotSeen,
-}
 
 pub(crate) fn title(number: usize, page: &Page, lang: Lang) -> String {
     format!("{} {number}: {}", words::LAB[lang as usize], page.title)
-}
-
-pub(crate) fn question(page: &Page) -> String {
-    format!("{}\n\n{}", paragraph(&page.question), options::list(&page.guesses))
-}
-
-pub(crate) fn prompt(page: &Page, lang: Lang) -> String {
-    format!("{} (A-{})", words::YOUR_GUESS[lang as usize], options::letter(page.guesses.len()))
 }
 
 /// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the question, too.
@@ -82,38 +65,6 @@ pub(crate) async fn run(
     effect.ok_or_else(|| anyhow!(Stopped(lang)))?
 }
 
-/// Prints a further question below the results so far, and asks for a guess.
-pub(crate) async fn ask_below(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
-    bench.pager.print_above(question(page).trim_end(), 2).await?;
-    if bench.pager.is_interactive {
-        bench.pager.note("");
-    }
-    ask(bench, page).await
-}
-
-/// Asks until the answer names a guess, or is empty.
-async fn ask(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
-    loop {
-        let answer = bench.pager.ask(&prompt(page, bench.lang)).await?;
-        let guess = options::chosen(&answer, &page.guesses);
-        if guess.is_some() || answer.is_empty() {
-            return Ok(guess);
-        }
-    }
-}
-
-/// Prints the right answer and its explanation.
-pub(crate) async fn explain(
-    bench: &Bench,
-    page: &Page,
-    guess: Option<usize>,
-    right: RightGuess,
-) -> anyhow::Result<()> {
-    let verdict = style(paragraph(&verdict(page, guess, right, bench.lang))).bold();
-    bench.pager.print(&verdict.to_string()).await?;
-    bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await
-}
-
 /// Runs the experiment, and prints its result. Work that must clean up after Ctrl-C runs in `tasks`.
 async fn play(
     number: usize,
@@ -138,15 +89,4 @@ async fn play(
         13 => isolation::transactions(bench, &args.database, tasks).await,
         _ => bail!("lab {number} has a page and no experiment"),
     }
-}
-
-/// Says which answer is right, and whether the learner has chosen it.
-fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> String {
-    let Some(right) = right else { return words::NOT_SEEN[lang as usize].to_owned() };
-    let words = match guess {
-        None => words::RIGHT_ANSWER,
-        Some(guess) if guess == right => words::GUESSED_RIGHT,
-        Some(_) => words::GUESSED_WRONG,
-    };
-    format!("{} {}: {}.", words[lang as usize], options::letter(right), page.guesses[right - 1])
 }

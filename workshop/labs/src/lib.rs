@@ -24,6 +24,7 @@ mod bench;
 mod cluster;
 mod distance;
 mod failover;
+mod guess;
 mod isolation;
 mod keyboard;
 mod lab;
@@ -53,8 +54,8 @@ use exercises::{Lang, plan, tr};
 use kit_output::{errln, out, outln};
 use service_kit::{PresenterArgs, Secret, shutdown};
 
+use guess::Effect;
 use isolation::DatabaseArgs;
-use lab::Effect;
 pub use own_shop::{OwnShop, StartShop};
 use page::Page;
 
@@ -171,7 +172,7 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
     }
     let guess = args.guess.as_deref().map(|guess| offered(guess, &page, lang)).transpose()?;
 
-    outln!("{}\n\n{}", lab::title(number, &page, lang), lab::question(&page));
+    outln!("{}\n\n{}", lab::title(number, &page, lang), guess::question(&page));
     let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
     let (lab, program) = (plan::Part::Lab(number), lang.keep_in(program()));
     outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program, lang));

@@ -2,6 +2,7 @@
 //!
 //! In the workshop, it also waits before new text would push unread text off the screen.
 
+use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use anyhow::bail;
@@ -9,9 +10,18 @@ use exercises::Lang;
 use exercises::layout::{self, fit, paragraph};
 use kit_output::outln;
 
-use crate::bench::Stopped;
 use crate::words::{self, Word};
 use crate::{LabArgs, keyboard};
+
+/// The error of a lab that the learner has stopped.
+#[derive(Debug)]
+pub(crate) struct Stopped(pub(crate) Lang);
+
+impl fmt::Display for Stopped {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(words::STOPPED[self.0 as usize])
+    }
+}
 
 pub(crate) struct Pager {
     lang: Lang,

@@ -5,7 +5,7 @@ use console::style;
 use exercises::layout;
 
 use crate::bench::Bench;
-use crate::lab::{Effect, LAST_ROWS};
+use crate::guess::{Effect, LAST_ROWS};
 use crate::words::{NOT_SEEN, Word, words};
 
 words! {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
-use crate::lab::Effect;
+use crate::guess::Effect;
 use crate::second_half::{conclude, heading, tell};
 use crate::terminal::time;
 use crate::words::{SOLD, TIME, UNKNOWN, Word, words};

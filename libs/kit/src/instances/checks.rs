@@ -9,7 +9,7 @@ use http::Response;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::search::Known;
+use super::instance::Known;
 use super::{Instance, Status};
 use crate::health::{CHECK_TIMEOUT, Remarks, STOPPING};
 use crate::input::without_password;

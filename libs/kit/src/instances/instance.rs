@@ -1,5 +1,6 @@
 //! [`Instance`]: one instance of another service, and how a request reaches it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -162,5 +163,23 @@ impl Instance {
             }
             Some(result) => result,
         }
+    }
+}
+
+/// The instances of a service that are known now.
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    pub(super) instances: Vec<Arc<Instance>>,
+    /// The last thing that has gone wrong.
+    pub(super) trouble: Option<String>,
+}
+
+impl Known {
+    pub(super) fn has_result(&self) -> bool {
+        !self.instances.is_empty() || self.trouble.is_some()
+    }
+
+    pub(super) fn has(&self, is_wanted: impl Fn(&Identity) -> bool) -> bool {
+        self.instances.iter().filter_map(|instance| instance.identity.as_ref()).any(is_wanted)
     }
 }

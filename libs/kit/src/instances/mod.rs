@@ -32,9 +32,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::health::Status;
 pub use self::instance::Instance;
+use self::instance::Known;
 use self::name::Name;
 pub use self::name::is_dns_url;
-use self::search::{Known, Search};
+use self::search::Search;
 use crate::input;
 
 /// How long a request waits for the first search, right after the start of the process.

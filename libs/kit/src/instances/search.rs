@@ -15,7 +15,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::checks;
-use super::instance::Instance;
+use super::instance::{Instance, Known};
 use super::name::{Name, NotFound};
 use crate::identity::Identity;
 
@@ -28,24 +28,6 @@ const SAMPLES: usize = 4;
 /// An instance is forgotten if it misses this many rounds in a row. They take longer than [`DRAIN`](crate::server::DRAIN), so an
 /// instance that stops can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
-
-/// The result of the search so far.
-#[derive(Debug, Default)]
-pub(super) struct Known {
-    pub(super) instances: Vec<Arc<Instance>>,
-    /// The last thing that has gone wrong.
-    pub(super) trouble: Option<String>,
-}
-
-impl Known {
-    pub(super) fn has_result(&self) -> bool {
-        !self.instances.is_empty() || self.trouble.is_some()
-    }
-
-    fn has(&self, is_wanted: impl Fn(&Identity) -> bool) -> bool {
-        self.instances.iter().filter_map(|instance| instance.identity.as_ref()).any(is_wanted)
-    }
-}
 
 /// The search for the instances of one service.
 pub(super) struct Search {

@@ -13,7 +13,6 @@ use lock_core::Reply;
 use openraft::async_runtime::{Oneshot, WatchReceiver};
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::impls::OneshotResponder;
-use openraft::network::RaftNetworkFactory;
 use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy};
 use tokio_util::sync::CancellationToken;
@@ -21,11 +20,9 @@ use tokio_util::sync::CancellationToken;
 use super::addresses::AddressBook;
 use super::ids::{ClusterId, DiskId};
 use super::log::LogStore;
-use super::settings::settings;
 use super::state_machine::StateMachine;
-use super::timers::Timers;
 use super::types::{Batch, Cfg, PeerNode, Position};
-use crate::config::{Addresses, Member};
+use crate::config::Member;
 use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
@@ -57,10 +54,10 @@ pub struct Consensus<R: ServiceRt> {
     /// The last round trip to each member that answers, see `peer/standby.rs`.
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Ends the timers.
-    stopping: CancellationToken,
+    pub(super) stopping: CancellationToken,
     pub(super) addresses: Arc<AddressBook>,
     /// For how long no leader has sent anything.
-    silence: Arc<dyn Fn() -> Duration + Send + Sync>,
+    pub(super) silence: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
 
 impl<R: ServiceRt> Clone for Consensus<R> {
@@ -83,59 +80,6 @@ impl<R: ServiceRt> Clone for Consensus<R> {
 }
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Starts from what is on the disk: installs the snapshot, and applies the log behind it as far as it is known to be
-    /// committed.
-    pub async fn start<N>(
-        id: u64,
-        members: &[Member],
-        log: LogStore<R>,
-        machine: StateMachine<R>,
-        network: N,
-        snapshot_every: u64,
-    ) -> anyhow::Result<Self>
-    where
-        N: RaftNetworkFactory<Cfg<R>>,
-        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
-    {
-        Self::start_with_timing(id, members, log, machine, network, snapshot_every, Timing::default()).await
-    }
-
-    pub(crate) async fn start_with_timing<N>(
-        id: u64,
-        members: &[Member],
-        log: LogStore<R>,
-        machine: StateMachine<R>,
-        network: N,
-        snapshot_every: u64,
-        timing: Timing,
-    ) -> anyhow::Result<Self>
-    where
-        N: RaftNetworkFactory<Cfg<R>>,
-        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
-    {
-        let raft =
-            Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
-        // Waits for the library's first report. Before it, the log looks empty, and its record of disks as well.
-        raft.with_raft_state(|_| ()).await?;
-        let consensus = Self {
-            id,
-            raft,
-            log,
-            changing: Arc::default(),
-            removed: Arc::default(),
-            configured: Arc::new(nodes(members)),
-            timing,
-            is_campaigning: Arc::new(AtomicBool::new(true)),
-            round_trips: Arc::default(),
-            stopping: CancellationToken::new(),
-            addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),
-            silence: Arc::new(|| Duration::ZERO),
-        };
-        let (timers, stopping) = (Timers::new(consensus.clone()), consensus.stopping.clone());
-        drop(R::spawn(async move { drop(R::select2(stopping.cancelled(), timers.run()).await) }));
-        Ok(consensus)
-    }
-
     /// Sets how to find out for how long no leader has sent anything. The library does not know: it names the last leader
     /// for ever.
     pub(crate) fn with_silence(mut self, silence: impl Fn() -> Duration + Send + Sync + 'static) -> Self {

@@ -31,10 +31,12 @@ impl Folder {
 
     /// Waits until the directory no longer has what the member writes, and returns the reason.
     pub(crate) async fn lost(self) -> String {
+        let mut had_snapshot = false;
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             let folder = self.clone();
-            let checked = tokio::task::spawn_blocking(move || folder.check()).await;
+            let checked = tokio::task::spawn_blocking(move || folder.check(had_snapshot)).await;
+            had_snapshot |= matches!(checked, Ok(Ok(true)));
             // Other errors, such as too many open files, say nothing about the data.
             if let Ok(Err(error)) = checked
                 && matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
@@ -48,14 +50,15 @@ impl Folder {
         }
     }
 
-    /// Fails with `NotFound` if a part is missing.
-    fn check(&self) -> io::Result<()> {
+    /// Fails with `NotFound` if a part is missing. Returns whether there is a snapshot.
+    fn check(&self, had_snapshot: bool) -> io::Result<bool> {
         self.dir.join(FILE).metadata()?;
-        self.dir.join("snapshots").metadata()?;
+        // A snapshot is only replaced by a newer one. The log no longer has its entries.
+        let has_snapshot = fs::read_dir(self.dir.join("snapshots"))?.next().is_some();
         let files = fs::read_dir(self.dir.join(LOG))?.collect::<io::Result<Vec<_>>>()?;
         let has_entries = files.iter().any(|file| file.file_name() != LOG_LOCK);
-        if has_entries && id_of_lock(&self.dir)? == self.lock {
-            Ok(())
+        if has_entries && (has_snapshot || !had_snapshot) && id_of_lock(&self.dir)? == self.lock {
+            Ok(has_snapshot)
         } else {
             Err(ErrorKind::NotFound.into())
         }
@@ -64,4 +67,23 @@ impl Folder {
 
 fn id_of_lock(dir: &Path) -> io::Result<(u64, u64)> {
     dir.join(LOG).join(LOG_LOCK).metadata().map(|file| (file.dev(), file.ino()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_may_be_missing_only_until_there_was_one() {
+        let dir = tempfile::tempdir().unwrap();
+        for file in [FILE, "log/LOCK", "log/entries", "snapshots/one"].map(|name| dir.path().join(name)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+        let folder = Folder::of(dir.path()).unwrap();
+        assert!(folder.check(true).unwrap());
+        fs::remove_file(dir.path().join("snapshots/one")).unwrap();
+        assert!(!folder.check(false).unwrap());
+        assert_eq!(folder.check(true).unwrap_err().kind(), ErrorKind::NotFound);
+    }
 }

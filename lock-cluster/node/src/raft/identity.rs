@@ -74,7 +74,7 @@ pub(super) const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
 const FORMAT: &str = "lock-node 4";
-/// The format of the release 432e785, which `upgrade.rs` converts.
+/// The format of version 0.1, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
 pub(super) const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";

@@ -12,7 +12,8 @@
 //! | settings | `settings` |
 //! | the times of heartbeats and elections | `timers` |
 //!
-//! `consensus` is the handle that the service uses. `membership` and `promotion` change the members. `members`,
+//! `consensus` is the handle that the service uses, and `start` makes it.
+//! `membership` and `promotion` change the members. `members`,
 //! `identity` and `folder` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
 //! `hand_over` finds a successor for a leader that stops.
 
@@ -34,6 +35,7 @@ pub(crate) mod peer;
 mod promotion;
 mod settings;
 pub mod snapshot;
+mod start;
 mod state_machine;
 mod status;
 mod tail;

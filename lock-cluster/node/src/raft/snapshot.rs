@@ -73,7 +73,7 @@ impl SnapshotStore for SnapshotDir {
     }
 }
 
-/// Copies the snapshot of the release 432e785, if there is one. Its state began with a term, which is not needed any more.
+/// Copies the snapshot of version 0.1, if there is one. Its state began with a term, which is not needed any more.
 pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
     let Some(Snapshot { meta, snapshot }) = read(from)? else { return Ok(()) };
     let (_term, state) = postcard::take_from_bytes::<u64>(&snapshot).map_err(io::Error::other)?;

@@ -152,7 +152,7 @@ impl Batch {
             |error: postcard::Error| invalid(format!("a batch in the log is unreadable: {error}"));
         match self.0.split_first() {
             Some((&Self::FORMAT, content)) => postcard::from_bytes(content).map_err(unreadable),
-            // The release 432e785 also recorded the leader.
+            // Version 0.1 also recorded the leader.
             Some((1, content)) => {
                 let (at, _leader, commands): (_, NodeId, _) =
                     postcard::from_bytes(content).map_err(unreadable)?;

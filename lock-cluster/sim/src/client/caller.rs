@@ -14,8 +14,9 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::cluster::Member;
-use crate::network::{Endpoint, Kind, Network};
+use crate::network::{Kind, Network};
 use crate::runtime::{SimRt, local_time};
+use crate::site::Endpoint;
 
 /// How long a call waits for an overdue try before it asks the other nodes once more.
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);

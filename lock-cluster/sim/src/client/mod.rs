@@ -20,8 +20,9 @@ use rand::{RngExt, SeedableRng};
 pub(crate) use self::caller::Caller;
 pub(crate) use self::session::Session;
 use crate::history::{History, Observation};
-use crate::network::{Endpoint, name};
+use crate::network::name;
 use crate::runtime::{Scope, SimRt, true_ns};
+use crate::site::Endpoint;
 use crate::trace::Trace;
 
 /// Attempts that one session makes at the same time.

@@ -24,9 +24,10 @@ use openraft_rt::Select2;
 use super::Member;
 use super::spares::{Connection, Purpose, Spares};
 use super::stream::{AppendStream, Reply, unreachable};
-use crate::network::{Endpoint, Kind};
+use crate::network::Kind;
 use crate::plan::Plant;
 use crate::runtime::SimRt;
+use crate::site::Endpoint;
 
 type C = Cfg<SimRt>;
 

@@ -15,9 +15,10 @@ use super::agreement::{Agreement, Witness};
 use super::link::Links;
 use super::spares::Spares;
 use crate::disk::Disk;
-use crate::network::{Endpoint, Network};
+use crate::network::Network;
 use crate::plan::Plant;
 use crate::runtime::{Scope, SimRt, local_time};
+use crate::site::Endpoint;
 
 /// A running node. After a restart it is another one.
 pub(crate) struct Member {

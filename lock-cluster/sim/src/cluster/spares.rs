@@ -12,8 +12,9 @@ use openraft_rt::Select2;
 use tokio::sync::Notify;
 
 use super::Member;
-use crate::network::{Endpoint, Kind, Network};
+use crate::network::{Kind, Network};
 use crate::runtime::SimRt;
+use crate::site::Endpoint;
 
 /// The round trips of a new connection.
 const HANDSHAKE: [Kind; 3] = ["tcp", "encryption", "greeting"];

@@ -16,8 +16,9 @@ use openraft_rt::Select4;
 use tokio::sync::mpsc;
 
 use super::spares::Connection;
-use crate::network::{Endpoint, Network, Step};
+use crate::network::{Network, Step};
 use crate::runtime::{Scope, SimRt, true_ns};
+use crate::site::Endpoint;
 
 type C = Cfg<SimRt>;
 pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;

@@ -12,8 +12,8 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::{STEP, open, start_nodes};
-use crate::network::Endpoint;
 use crate::runtime::{Scope, SimRt, take_panics};
+use crate::site::Endpoint;
 use crate::world::World;
 
 const TTL: Duration = Duration::from_secs(6);

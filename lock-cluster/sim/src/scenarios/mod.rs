@@ -18,9 +18,9 @@ pub use stop::{Mishap, Stop, stop_leader};
 
 use crate::client::{Caller, Session};
 use crate::cluster::Member;
-use crate::network::Endpoint;
 use crate::plan::Plan;
 use crate::runtime::SimRt;
+use crate::site::Endpoint;
 use crate::site::Site;
 use crate::trace::Trace;
 use crate::world::World;

@@ -20,7 +20,7 @@ use kit_output::{errln, outln};
 
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::hints::{self, HINTS};
-use crate::lang::{Lang, tr};
+use crate::lang::{Lang, tr, translate};
 use crate::layout::{self, paragraph};
 use crate::plan::{self, exercise_command};
 use crate::program::Program;
@@ -113,7 +113,7 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
         say(&tr!(lang, "More help: {more}", "Más ayuda: {more}"));
     }
     if args.solution {
-        say(starters::translate(exercise.solution[language as usize], lang).trim_end());
+        say(translate(exercise.solution[language as usize], lang).trim_end());
     }
     if let Some((name, rest)) = args.command.split_first() {
         let program =

@@ -4,10 +4,9 @@
 
 use std::fs;
 
-use super::starters::{Language, translate};
 use super::watch::beginning;
 use crate::catalogue::HELPER;
-use crate::lang::{Lang, tr};
+use crate::lang::{Lang, tr, translate};
 
 pub(super) const FILE: &str = "shop.py";
 
@@ -15,7 +14,8 @@ pub(super) const FILE: &str = "shop.py";
 pub(super) fn update(lang: Lang) -> Option<String> {
     let found = String::from_utf8(beginning(FILE.as_ref())?).ok()?;
     let is_old = |lang: &Lang| found.lines().eq(translate(include_str!("old_helper.txt"), *lang).lines());
-    let new = translate(HELPER[Language::Python as usize], [Lang::En, Lang::Es].into_iter().find(is_old)?);
+    let [python, ..] = HELPER;
+    let new = translate(python, [Lang::En, Lang::Es].into_iter().find(is_old)?);
     // If the folder is read-only or the disk is full, the old file stays whole and still works.
     let temporary = format!(".{FILE}.{}", std::process::id());
     let replaced = fs::write(&temporary, new).and_then(|()| fs::rename(&temporary, FILE));

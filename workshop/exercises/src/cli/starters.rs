@@ -8,7 +8,7 @@ use clap::ValueEnum as _;
 
 use super::{old_helper, say};
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
-use crate::lang::{Lang, tr};
+use crate::lang::{Lang, tr, translate};
 use crate::layout::TEXT_WIDTH;
 use crate::plan::{self, exercise_command};
 
@@ -165,15 +165,6 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
         "\n{file} no está en esta carpeta. Ve a la carpeta de tus ejercicios,\n\
          o créala. Los lenguajes son python, javascript y rust.\n  mkdir mis-ejercicios && cd mis-ejercicios\n  {init}"
     ));
-}
-
-/// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
-pub(super) fn translate(code: &str, lang: Lang) -> String {
-    let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
-    code.split_inclusive('\n')
-        .filter(|line| !line.contains(foreign))
-        .map(|line| line.replacen(own, " ", 1))
-        .collect()
 }
 
 fn files(language: Language, lang: Lang) -> Vec<(String, String)> {

@@ -60,7 +60,7 @@ impl Task {
 
     /// Returns the code of a solution.
     pub fn solution(&self) -> String {
-        starters::translate(self.exercise.solution[self.language as usize], self.lang)
+        crate::lang::translate(self.exercise.solution[self.language as usize], self.lang)
     }
 
     /// Writes the starters that the current folder lacks. Changes no file that the learner has edited.

@@ -20,7 +20,7 @@ use self::sale::{Lock, Sale, Service, sell};
 use self::shop::SeparateShop;
 use self::words::*;
 use crate::bench::{Bench, TRIES};
-use crate::lab::Effect;
+use crate::guess::Effect;
 use crate::second_half::{conclude, heading, tell};
 use crate::terminal::paragraph;
 use crate::words::{TICKETS, UNKNOWN, Word};

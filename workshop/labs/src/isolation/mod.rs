@@ -26,7 +26,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::RightGuess;
-use crate::bench::{Bench, Stopped};
+use crate::bench::Bench;
+use crate::pager::Stopped;
 use installed::OwnServer;
 use postgres::Measured;
 

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::code::{CODES, COUNT, Code, LEVELS, NEW_EVENT, TABLES};
-use crate::bench::Stopped;
+use crate::pager::Stopped;
 
 /// The errors with which PostgreSQL prevents a second ticket: a serialization failure, and a unique violation.
 const REFUSALS: [&str; 2] = ["40001", "23505"];

@@ -7,10 +7,11 @@ use kit_output::outln;
 
 use super::screen::{Input, Move, Step};
 use super::view::View;
-use crate::bench::Stopped;
+use crate::guess::{self, Effect};
 use crate::isolation::DatabaseArgs;
-use crate::lab::{self, Effect};
+use crate::lab;
 use crate::page::Page;
+use crate::pager::Stopped;
 use crate::terminal::paragraph;
 use crate::{LabArgs, StartShop, keyboard, options, words};
 
@@ -24,9 +25,9 @@ pub(super) async fn show(
     let (lang, screen) = (step.progress.lang(), step.screen);
     let page = Page::read(number, lang);
     let view = || View {
-        body: layout::fit(lab::question(&page).trim_end()),
+        body: layout::fit(guess::question(&page).trim_end()),
         footer: step.keys(&tr!(lang, "s skip", "s saltar")),
-        prompt: lab::prompt(&page, lang),
+        prompt: guess::prompt(&page, lang),
         ..step.view()
     };
     let advice = || {

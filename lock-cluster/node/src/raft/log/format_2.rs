@@ -1,4 +1,4 @@
-//! Reads a log of the release 432e785. It stored positions and votes as numbers of fixed width; its payloads are today's.
+//! Reads a log of version 0.1. It stored positions and votes as numbers of fixed width; its payloads are today's.
 
 use std::fs::File;
 use std::io;

@@ -1,0 +1,75 @@
+//! Starts the consensus library and the timers of one member.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use openraft::Raft;
+use openraft::network::RaftNetworkFactory;
+use tokio_util::sync::CancellationToken;
+
+use super::addresses::AddressBook;
+use super::consensus::{Consensus, nodes};
+use super::log::LogStore;
+use super::settings::settings;
+use super::state_machine::StateMachine;
+use super::timers::Timers;
+use super::types::Cfg;
+use crate::config::{Addresses, Member};
+use crate::runtime::ServiceRt;
+use crate::timing::Timing;
+
+impl<R: ServiceRt> Consensus<R> {
+    /// Starts from what is on the disk: installs the snapshot, and applies the log behind it as far as it is known to be
+    /// committed.
+    pub async fn start<N>(
+        id: u64,
+        members: &[Member],
+        log: LogStore<R>,
+        machine: StateMachine<R>,
+        network: N,
+        snapshot_every: u64,
+    ) -> anyhow::Result<Self>
+    where
+        N: RaftNetworkFactory<Cfg<R>>,
+        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
+    {
+        Self::start_with_timing(id, members, log, machine, network, snapshot_every, Timing::default()).await
+    }
+
+    pub(crate) async fn start_with_timing<N>(
+        id: u64,
+        members: &[Member],
+        log: LogStore<R>,
+        machine: StateMachine<R>,
+        network: N,
+        snapshot_every: u64,
+        timing: Timing,
+    ) -> anyhow::Result<Self>
+    where
+        N: RaftNetworkFactory<Cfg<R>>,
+        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
+    {
+        let raft =
+            Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
+        // Waits for the library's first report. Before it, the log looks empty, and its record of disks as well.
+        raft.with_raft_state(|_| ()).await?;
+        let consensus = Self {
+            id,
+            raft,
+            log,
+            changing: Arc::default(),
+            removed: Arc::default(),
+            configured: Arc::new(nodes(members)),
+            timing,
+            is_campaigning: Arc::new(AtomicBool::new(true)),
+            round_trips: Arc::default(),
+            stopping: CancellationToken::new(),
+            addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),
+            silence: Arc::new(|| Duration::ZERO),
+        };
+        let (timers, stopping) = (Timers::new(consensus.clone()), consensus.stopping.clone());
+        drop(R::spawn(async move { drop(R::select2(stopping.cancelled(), timers.run()).await) }));
+        Ok(consensus)
+    }
+}
