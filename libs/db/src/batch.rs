@@ -5,7 +5,7 @@
 //!
 //! If a batch fails, each of its rows is written again alone. So a row that is refused changes nothing for the others.
 
-use std::{io, slice, sync::Arc};
+use std::{slice, sync::Arc};
 
 use futures::future::BoxFuture;
 use tokio::{
@@ -15,7 +15,10 @@ use tokio::{
 };
 
 use crate::{
-    errors::{cannot_write, commit_error, is_outcome_unknown, is_refusal_to_write, is_retryable, timed_out},
+    errors::{
+        Condition, cannot_write, commit_error, is_outcome_unknown, is_refusal_to_write, is_retryable,
+        timed_out,
+    },
     pool::WAIT_MAX,
 };
 
@@ -112,8 +115,8 @@ async fn run<D, T, R>(
 fn for_each(error: &sqlx::Error) -> sqlx::Error {
     match is_outcome_unknown(error) {
         true => commit_error(sqlx::Error::Protocol(error.to_string())),
-        false if is_refusal_to_write(error) => cannot_write(error.to_string()),
+        false if is_refusal_to_write(error) => cannot_write(error),
         // Nothing was written, and the same row may be tried again.
-        false => io::Error::other(error.to_string()).into(),
+        false => Condition::Passing(error.to_string()).into(),
     }
 }

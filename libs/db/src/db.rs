@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use crate::{
     errors::{commit_error, is_refusal_to_write, is_retryable, timed_out},
+    interception::{Interception, WriteFault},
     pool::__in_time,
     postgres::{self, PostgresDb},
     sqlite::SqliteDb,
@@ -36,6 +37,7 @@ pub enum Engine {
 #[derive(Clone, Debug)]
 pub struct Db {
     inner: Inner,
+    interception: Interception,
 }
 
 /// For the macros.
@@ -53,7 +55,7 @@ impl Db {
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
         let opened = open(engine_of(url)?, url, migrations).await;
-        Ok(Self { inner: opened.with_context(|| cannot_open(url))? })
+        Ok(Self { inner: opened.with_context(|| cannot_open(url))?, interception: Interception::of(url) })
     }
 
     /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a program with several
@@ -115,15 +117,6 @@ impl Db {
         self.__write(false, work).await
     }
 
-    /// The same as [`Db::write`]. A single statement is faster with [`crate::with_writer!`] or
-    /// [`crate::ConditionalWrite::commit`], which have nothing to roll back.
-    pub async fn write_one<T, F>(&self, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
-    where
-        F: Future<Output = sqlx::Result<Ended<T>>>,
-    {
-        self.write(work).await
-    }
-
     /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks, reads, decides and
     /// writes; everything else uses [`Db::write`], which also retries. Returns `None` on SQLite, where all writes would wait.
     pub async fn begin_with(&self, statements: &str) -> sqlx::Result<Option<Tx>> {
@@ -143,6 +136,10 @@ impl Db {
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
+        let fault = self.interception.fault(std::any::type_name::<F>());
+        if fault == Some(WriteFault::Before) {
+            return Err(sqlx::Error::PoolTimedOut);
+        }
         let mut attempts = Attempts::few(TRIES_MAX);
         loop {
             let result = match self.begin_tx(is_single).await {
@@ -156,6 +153,7 @@ impl Db {
                     return Err(error);
                 }
                 Err(error) if is_retryable(&error) => error,
+                Ok(_) if fault.is_some() => return Err(commit_error(sqlx::Error::PoolTimedOut)),
                 result => return result,
             };
             // SQLite itself reports contention only after a long wait for another process.

@@ -55,44 +55,58 @@ impl UniqueIndex {
     }
 }
 
+/// What this crate itself has found. The released functions return `sqlx::Error`, so [`From`] packs it
+/// into one at the edge, and [`Condition::of`] is the only place that unpacks it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Condition {
+    #[error("it is not known whether the transaction was committed: {0}")]
+    CommitUnknown(#[source] sqlx::Error),
+    /// The database does not accept writes, although no statement has reported that.
+    #[error("{0}")]
+    CannotWrite(String),
+    /// Nothing was written, and a retry may succeed.
+    #[error("{0}")]
+    Passing(String),
+    /// The same after a wait that has reached its limit. The wait for a connection ends with `PoolTimedOut`.
+    #[error("{0}")]
+    TimedOut(&'static str),
+}
+
+impl Condition {
+    fn of(error: &sqlx::Error) -> Option<&Self> {
+        let sqlx::Error::Io(error) = error else { return None };
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+impl From<Condition> for sqlx::Error {
+    fn from(condition: Condition) -> Self {
+        let kind = match condition {
+            Condition::CannotWrite(_) => io::ErrorKind::ReadOnlyFilesystem,
+            Condition::TimedOut(_) => io::ErrorKind::TimedOut,
+            Condition::CommitUnknown(_) | Condition::Passing(_) => io::ErrorKind::Other,
+        };
+        io::Error::new(kind, condition).into()
+    }
+}
+
 /// Whether the transaction may have been committed: the connection broke after the commit was sent. The same request with the
 /// same ids will tell. A connection that breaks before the commit loses the writes.
 pub fn is_outcome_unknown(error: &sqlx::Error) -> bool {
-    let sqlx::Error::Io(error) = error else {
-        return false;
-    };
-    error.get_ref().is_some_and(|inner| inner.is::<CommitUnknown>())
+    matches!(Condition::of(error), Some(Condition::CommitUnknown(_)))
 }
 
-/// Marks an unknown outcome inside of an `sqlx::Error`, so that functions can return `sqlx::Result`.
-#[derive(Debug)]
-struct CommitUnknown(sqlx::Error);
-
-impl std::fmt::Display for CommitUnknown {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "it is not known whether the transaction was committed: {}", self.0)
-    }
-}
-
-impl std::error::Error for CommitUnknown {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&self.0)
-    }
-}
-
-/// The error of a wait that has reached its limit. Only the wait for a connection ends with `PoolTimedOut`.
-pub(crate) fn timed_out(what: &str) -> sqlx::Error {
-    io::Error::new(io::ErrorKind::TimedOut, what).into()
+pub(crate) fn timed_out(what: &'static str) -> sqlx::Error {
+    Condition::TimedOut(what).into()
 }
 
 /// The error of an answer that cannot be trusted, because another server has newer data. A retry gets a current one.
 pub fn out_of_date() -> sqlx::Error {
-    io::Error::other("the answer came from a server that is no longer the primary").into()
+    Condition::Passing("the answer came from a server that is no longer the primary".to_owned()).into()
 }
 
-/// The error of a database that does not accept writes, if no statement has reported that.
-pub(crate) fn cannot_write(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> sqlx::Error {
-    io::Error::new(io::ErrorKind::ReadOnlyFilesystem, why).into()
+pub(crate) fn cannot_write(why: impl std::fmt::Display) -> sqlx::Error {
+    Condition::CannotWrite(why.to_string()).into()
 }
 
 /// Marks an error of a commit, unless the database itself says that nothing was committed.
@@ -100,7 +114,7 @@ pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
     if error.as_database_error().is_some_and(|error| Meaning::of(error).is_rolled_back) {
         return error;
     }
-    sqlx::Error::Io(io::Error::other(CommitUnknown(error)))
+    Condition::CommitUnknown(error).into()
 }
 
 /// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is starting, read-only
@@ -121,19 +135,35 @@ pub(crate) fn is_refusal_to_write(error: &sqlx::Error) -> bool {
 }
 
 fn cause_of(error: &sqlx::Error) -> Cause {
-    match error {
-        sqlx::Error::Database(error) => Meaning::of(error.as_ref()).cause,
-        sqlx::Error::Io(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-            Some(CommitUnknown(error)) => cause_of(error),
-            None if error.kind() == io::ErrorKind::ReadOnlyFilesystem => Cause::CannotWrite,
-            None => Cause::Passing,
-        },
-        sqlx::Error::PoolTimedOut
-        | sqlx::Error::PoolClosed
-        | sqlx::Error::WorkerCrashed
-        | sqlx::Error::Tls(_) => Cause::Passing,
+    match (error, Condition::of(error)) {
+        (_, Some(Condition::CommitUnknown(error))) => cause_of(error),
+        (_, Some(Condition::CannotWrite(_))) => Cause::CannotWrite,
+        (sqlx::Error::Database(error), _) => Meaning::of(error.as_ref()).cause,
+        (
+            sqlx::Error::Io(_)
+            | sqlx::Error::PoolTimedOut
+            | sqlx::Error::PoolClosed
+            | sqlx::Error::WorkerCrashed
+            | sqlx::Error::Tls(_),
+            _,
+        ) => Cause::Passing,
         _ => Cause::Statement,
     }
+}
+
+/// The answer to a request that met this error after it, or an earlier try of it, may have had an effect.
+/// It never says that nothing was done.
+pub fn problem_after_effect(error: &sqlx::Error) -> Problem {
+    if is_retryable(error) {
+        tracing::warn!(%error, "the database has failed during a request");
+        return outcome_unknown();
+    }
+    problem(error)
+}
+
+fn outcome_unknown() -> Problem {
+    Problem::busy("outcome-unknown", Duration::from_secs(1))
+        .detail("the request may have been executed; send the same request again")
 }
 
 /// The answer to a request that met this error. A busy database is 503, and so is a commit without an answer. They have
@@ -142,8 +172,7 @@ pub fn problem(error: &sqlx::Error) -> Problem {
     let retry_after = Duration::from_secs(1);
     if is_outcome_unknown(error) {
         tracing::warn!(%error, "the database did not answer a commit");
-        Problem::busy("outcome-unknown", retry_after)
-            .detail("the request may have been executed; send the same request again")
+        outcome_unknown()
     } else if is_refusal_to_write(error) {
         tracing::warn!(%error, "the database does not accept writes");
         Problem::busy("database-busy", retry_after)

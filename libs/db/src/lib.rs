@@ -49,9 +49,12 @@ mod agreement;
 mod batch;
 mod checked;
 mod codes;
+mod compat;
 mod conditional;
 mod db;
 mod errors;
+#[doc(hidden)] // Only for tests.
+pub mod interception;
 mod macros;
 mod migrate;
 mod pool;
@@ -69,6 +72,7 @@ pub use conditional::{ConditionalWrite, NewRow, Value};
 pub use db::{Db, Engine};
 pub use errors::{
     UniqueIndex, is_outcome_unknown, is_retryable, is_serialization_failure, out_of_date, problem,
+    problem_after_effect,
 };
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;

@@ -3,7 +3,7 @@
 //! sqlx records each migration with its checksum, in the transaction that applies it. So an upgrade that is killed
 //! continues at the next start.
 //!
-//! The release 432e785 had other migrations with the same numbers. One transaction converts its database: it sets the
+//! Version 0.1 had other migrations with the same numbers. One transaction converts its database: it sets the
 //! rows aside, runs today's first migration, and copies the rows back. The schema is then exactly that of a new
 //! database, and later migrations need no special case.
 
@@ -63,7 +63,7 @@ fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
         || *Migration::new(version, description, migration_type, with_crlf, no_tx).checksum == *checksum
 }
 
-/// Returns the statements that replace today's `first` migration, if `then` is the first migration of 432e785.
+/// Returns the statements that replace today's `first` migration, if `then` is the first migration of version 0.1.
 fn conversion(then: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
     let is_then = |checksum: &u64| then.checksum.starts_with(&checksum.to_be_bytes());

@@ -30,7 +30,7 @@ use tokio::{
 use crate::{
     errors::{out_of_date, timed_out},
     primary::{Primary, ServerId},
-    sqlite::Files,
+    sqlite::files::Files,
 };
 
 /// How long a caller waits for a connection, and then for its server: longer than `lock_timeout`, whose error tells more.

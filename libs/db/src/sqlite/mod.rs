@@ -9,7 +9,7 @@
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
 mod agreement;
-mod files;
+pub(crate) mod files;
 mod path;
 mod room;
 
@@ -27,8 +27,7 @@ use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, Sql
 use tokio::time::timeout;
 
 pub(crate) use self::agreement::FileLocks;
-pub(crate) use self::files::Files;
-use self::files::{FileId, id_of};
+use self::files::{FileId, Files, id_of};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
 use crate::{

@@ -55,6 +55,7 @@ testkit::for_each_engine! {
     async fn a_rollback_also_undoes_a_single_statement(database: testkit::TestDb) {
         let (db, ann) = (connect(database.url()).await, New::of("ann", 1));
         ann.insert(&db).await.unwrap();
+        #[expect(deprecated, reason = "the earlier name must keep working")]
         let undone = db.write_one(|mut tx| async move {
             set_balance(&mut tx, ann.id, 7).await?;
             Ok(tx.rollback(()))
