@@ -258,15 +258,19 @@ impl Call<'_> {
     }
 
     /// Sends the request until there is an answer, for at most `limit`. Only for requests that may be repeated.
+    ///
+    /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt. A later
+    /// try that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
-        let mut attempts = Attempts::within(limit);
+        let (mut attempts, mut doubt) = (Attempts::within(limit), None);
         loop {
             let error = match self.send().await {
                 result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
+                Err(error @ CallError::Unknown { .. }) => doubt.insert(error).clone(),
                 Err(error) => error,
             };
             if !attempts.again().await {
-                return Err(error);
+                return Err(doubt.unwrap_or(error));
             }
         }
     }

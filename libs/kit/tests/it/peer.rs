@@ -113,6 +113,22 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
 }
 
 #[tokio::test]
+async fn a_busy_service_does_not_say_that_an_earlier_try_has_done_nothing() {
+    let attempts = Arc::new(AtomicU32::new(0));
+    let work = move |fault: RequestFault| async move {
+        if attempts.fetch_add(1, SeqCst) > 0 {
+            return Err(Problem::busy("overloaded", Duration::from_secs(1)));
+        }
+        fault.drop_reply();
+        Ok(())
+    };
+    let demo = start(Router::new().route("/work/1", put(work)));
+    let peer = peer(&[&both_ways(&demo)[0]]);
+    let error = peer.put("/work/1").retry_for::<Value>(Duration::from_millis(500)).await.unwrap_err();
+    assert!(matches!(error, CallError::Unknown { .. }), "{error}");
+}
+
+#[tokio::test]
 async fn the_context_travels_with_the_call() {
     let echo = async |headers: HeaderMap| Json(headers["traceparent"].to_str().unwrap().to_owned());
     let demo = start(Router::new().route("/", get(echo)));

@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use futures::future::select_all;
 use parking_lot::Mutex;
-use ticketing_types::EventId;
+use ticketing_types::{Cart, EventId};
 use tokio::sync::watch;
-
-use super::cart::CartEvent;
 
 /// When the map has this many events, those without a waiter are forgotten.
 const EVENTS_MAX: usize = 10_000;
@@ -23,10 +21,10 @@ impl Waiters {
         self.0.lock().remove(event_id);
     }
 
-    /// Completes when an event of the cart has no free seat.
-    pub(super) async fn sold_out(&self, cart: &[CartEvent<'_>]) {
-        let mut receivers: Vec<_> = cart.iter().map(|event| self.subscribe(event.id)).collect();
-        _ = select_all(receivers.iter_mut().map(|receiver| Box::pin(receiver.changed()))).await;
+    /// Completes when an event of the cart sells out after this call, also before the first poll.
+    pub(super) fn sold_out(&self, cart: &Cart) -> impl Future<Output = ()> + use<> {
+        let mut receivers: Vec<_> = cart.lines().iter().map(|line| self.subscribe(&line.event_id)).collect();
+        async move { _ = select_all(receivers.iter_mut().map(|receiver| Box::pin(receiver.changed()))).await }
     }
 
     fn subscribe(&self, event_id: &EventId) -> watch::Receiver<()> {
@@ -35,5 +33,22 @@ impl Waiters {
             events.retain(|_, sender| !sender.is_closed());
         }
         events.entry(event_id.clone()).or_default().subscribe()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_request_that_is_still_reading_does_not_miss_the_last_seat() {
+        let cart =
+            serde_json::from_str(r#"[{"event_id": "a", "quantity": 1}, {"event_id": "b", "quantity": 1}]"#);
+        let (waiters, cart) = (Waiters::default(), cart.expect("a cart"));
+        let sold_out = waiters.sold_out(&cart);
+        waiters.notify_sold_out(&EventId::parse("b").expect("an id"));
+        assert_eq!((sold_out.now_or_never(), waiters.sold_out(&cart).now_or_never()), (Some(()), None));
     }
 }

@@ -48,6 +48,9 @@ impl Inventory {
         deadline: Instant,
     ) -> Result<(Entry, Vec<CartEvent<'a>>), NotPlaced> {
         loop {
+            // Before the read, or an event could sell out unnoticed while the others are read.
+            let sold_out = self.waiters.sold_out(&request.body.items);
+
             // 1. Refuse a cart that cannot be held. This read has no lock, so the section reads again.
             let cart = self.read_cart(request, None).await?;
             cart::price_if_available(&cart)?;
@@ -56,7 +59,7 @@ impl Inventory {
             //    finds that an earlier copy of this request got the seats.
             let entry = tokio::select! {
                 biased;
-                () = self.waiters.sold_out(&cart) => continue,
+                () = sold_out => continue,
                 entry = self.enter(request, deadline) => entry?,
             };
             return Ok((entry, cart));

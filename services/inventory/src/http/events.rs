@@ -45,8 +45,11 @@ pub(super) async fn create(
 ) -> Result<(StatusCode, Json<EventView>), Problem> {
     let store = &state.inventory.store;
     let created = store.insert_event(&request, store::now()).await.map_err(InventoryError::from)?;
-    let event =
-        store.event(&request.id).await.map_err(InventoryError::from)?.ok_or(InventoryError::EventExists)?;
+    let event = store
+        .event(&request.id)
+        .await
+        .map_err(|error| service_db::problem_after_effect(&error))?
+        .ok_or(InventoryError::EventExists)?;
     if created {
         return Ok((StatusCode::CREATED, Json(event)));
     }
