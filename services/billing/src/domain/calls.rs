@@ -10,13 +10,13 @@
 use std::slice;
 
 use serde::Serialize;
-use service_kit::CallError;
 use ticketing_types::billing::AuthorizePayment;
 use ticketing_types::gateway::{Authorize, Capture, LedgerEntry, Void};
 use ticketing_types::{PaymentId, PaymentKey};
 use uuid::Uuid;
 
 use super::error::PaymentError;
+use super::gateway::Failure;
 use super::payment::{Payment, Status};
 use super::payments::{Executed, Request};
 use super::{AFTER_AUTHORIZE, AFTER_CAPTURE};
@@ -39,16 +39,22 @@ impl Request {
         let body = || Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount };
         let answer = self.post("/v1/authorizations", body).await;
         let injected = self.fault_point(AFTER_AUTHORIZE).await;
-        let recorded = match answer.as_ref().map_err(CallError::slug) {
+        let recorded = match answer {
             Ok(entry) => {
-                let authorization_id = Some(entry.id.clone());
+                let authorization_id = Some(entry.id);
                 self.record(Payment { authorization_id, ..row }, Status::Authorized).await
             }
-            Err("card-declined") => self.record_failure(row, Status::Declined, PaymentError::Declined).await,
+            Err(Failure::Declined) => {
+                self.record_failure(row, Status::Declined, PaymentError::Declined).await
+            }
             // A race has left two rows for this payment. The other was authorized with another
             // body, so this one never will be.
-            Err("key-reused") => self.record_failure(row, Status::Declined, PaymentError::Mismatch).await,
-            Err("reference-closed") => self.record_failure(row, Status::Voided, PaymentError::Voided).await,
+            Err(Failure::KeyReused) => {
+                self.record_failure(row, Status::Declined, PaymentError::Mismatch).await
+            }
+            Err(Failure::ReferenceClosed) => {
+                self.record_failure(row, Status::Voided, PaymentError::Voided).await
+            }
             Err(_) => self.record_failure(row, Status::Authorizing, PaymentError::Unknown).await,
         };
         // An injected error replaces only the answer: the record stays.
@@ -60,17 +66,17 @@ impl Request {
         // A row with the status `capturing` has an authorization, so the body is never `None` here.
         let answer = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
         let injected = self.fault_point(AFTER_CAPTURE).await;
-        let recorded = match answer.as_ref().map_err(CallError::slug) {
+        let recorded = match answer {
             Ok(entry) => {
                 let captured_minor = entry.amount.amount_minor();
                 self.record(Payment { captured_minor, ..row }, Status::Captured).await
             }
-            Err("authorization-voided") => {
+            Err(Failure::AuthorizationVoided) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
             // The authorization must exist, because the gateway has issued it. So the gateway has read
             // from a database that is behind. Try again later: giving up would revoke sold tickets.
-            Err("authorization-not-found") => {
+            Err(Failure::AuthorizationNotFound) => {
                 tracing::warn!(payment.id = %self.id, "the card gateway does not find its authorization; the capture is repeated");
                 self.record_failure(row, Status::Capturing, PaymentError::Unknown).await
             }
@@ -83,9 +89,9 @@ impl Request {
     async fn send_void(&self, row: Payment) -> Result<Payment, PaymentError> {
         let body = || Void { key: self.key("void"), reference: self.id.clone(), authorization_id: None };
         let answer = self.post("/v1/voids", body).await;
-        match answer.as_ref().map_err(CallError::slug) {
+        match answer {
             Ok(_) => self.record(row, Status::Voided).await,
-            Err("already-captured") => {
+            Err(Failure::AlreadyCaptured) => {
                 // A race has left several rows, and another request has captured the money. That
                 // request may have crashed before it could record the capture. The status `Capturing`
                 // makes `workers/settle.rs` repeat and record it. A row without an authorization has
@@ -116,7 +122,7 @@ impl Request {
     }
 
     /// Posts with retries. `body` runs for each try, so each try can have a fresh key.
-    async fn post<B: Serialize>(&self, path: &str, body: impl Fn() -> B) -> Result<LedgerEntry, CallError> {
+    async fn post<B: Serialize>(&self, path: &str, body: impl Fn() -> B) -> Result<LedgerEntry, Failure> {
         self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), body).await
     }
 

@@ -4,6 +4,7 @@
 
 use chrono::{SubsecRound as _, Utc};
 use guard::fence;
+use service_db::is_outcome_unknown;
 use ticketing_types::Money;
 use uuid::Uuid;
 
@@ -15,22 +16,24 @@ use super::payments::Request;
 impl Request {
     /// Writes the first row of the payment, unless another request was first.
     pub(super) async fn create_row(&self) -> Result<Begun, PaymentError> {
-        match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
-            Ok(begun) => Ok(begun),
-            // This request did not get the lock. If the payment exists, the request is a retry and
-            // needs none.
-            Err(error @ PaymentError::Guard(_)) => {
-                let rows = self.payments.store.find(&self.id).await?;
-                if rows.is_empty() { Err(error) } else { Ok(Begun::IdInUse) }
-            }
+        let error = match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
+            Ok(begun) => return Ok(begun),
+            Err(error) => error,
+        };
+        if !matches!(error, PaymentError::Guard(_)) {
             // The section's read may have added a row to the table `fence`, which no payment will use.
             // Delete it in the background: the database may be down, and the answer should not wait.
-            Err(error) => {
-                let (db, id) = (self.payments.store.db.clone(), self.id.clone());
-                self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
-                Err(error)
-            }
+            let (db, id) = (self.payments.store.db.clone(), self.id.clone());
+            self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
         }
+        let if_missing = match error {
+            PaymentError::Database(error) if !is_outcome_unknown(&error) => PaymentError::NothingDone(error),
+            PaymentError::Guard(_) => error,
+            _ => return Err(error),
+        };
+        // This request has written nothing. But if the payment exists, it is a retry, and needs no lock.
+        let rows = self.payments.store.find(&self.id).await?;
+        if rows.is_empty() { Err(if_missing) } else { Ok(Begun::IdInUse) }
     }
 
     /// Returns the row of a new payment. A void can arrive before the authorization that it cancels.

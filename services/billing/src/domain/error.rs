@@ -29,8 +29,13 @@ pub(crate) enum PaymentError {
     Unknown,
     #[error(transparent)]
     Guard(#[from] GuardError),
+    /// The card gateway may have been called, by this request or by an earlier try. `?` makes this
+    /// of an error of the database, so "nothing was done" is never said by accident.
     #[error(transparent)]
     Database(#[from] sqlx::Error),
+    /// The database has failed, and the request only reads, or its payment is known not to exist.
+    #[error(transparent)]
+    NothingDone(sqlx::Error),
     #[error("{0}")]
     Injected(#[from] Problem),
 }

@@ -12,6 +12,7 @@ use chrono::Utc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service_kit::{Attempts, CallError};
+use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{CallContext, PaymentId};
 
 use super::{Payments, claim};
@@ -25,18 +26,50 @@ const TIME_TO_RECORD: Duration = Duration::from_secs(1);
 /// The most tries. [`Attempts::few`] also has a time limit, so no try follows a long one that timed out.
 const TRIES_MAX: u32 = 4;
 
+/// Why a call to the gateway has not succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failure {
+    Declined,
+    KeyReused,
+    ReferenceClosed,
+    AuthorizationVoided,
+    AuthorizationNotFound,
+    AlreadyCaptured,
+    OverRefund,
+    /// No answer, or one that billing does not know. The gateway may have executed the call.
+    Unknown,
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Self {
+        match error.slug() {
+            "card-declined" => Self::Declined,
+            "key-reused" => Self::KeyReused,
+            "reference-closed" => Self::ReferenceClosed,
+            "authorization-voided" => Self::AuthorizationVoided,
+            "authorization-not-found" => Self::AuthorizationNotFound,
+            "already-captured" => Self::AlreadyCaptured,
+            "over-refund" => Self::OverRefund,
+            _ => Self::Unknown,
+        }
+    }
+}
+
 impl Payments {
+    /// Returns the gateway's ledger entries of a payment.
+    pub(super) async fn ledger_of(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, Failure> {
+        Ok(self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TRY).send().await?.body)
+    }
+
     /// Posts a request for the `claimed` payments. `request` runs for each try: this is where a
     /// fresh key is made.
-    ///
-    /// The caller must treat each error that it does not recognize as an unknown outcome.
     pub(super) async fn post<B: Serialize, A: DeserializeOwned>(
         &self,
         path: &str,
         context: &CallContext,
         claimed: &[PaymentId],
         request: impl Fn() -> B,
-    ) -> Result<A, CallError> {
+    ) -> Result<A, Failure> {
         let mut attempts = Attempts::few(TRIES_MAX);
         let mut timeout = self.gateway_timeout;
         loop {
@@ -45,7 +78,7 @@ impl Payments {
             let call = self.gateway.post(path).context(context).json(&request()).timeout(timeout);
             let error = match call.send().await {
                 Ok(answer) => return Ok(answer.body),
-                Err(error @ CallError::Refused { .. }) => return Err(error),
+                Err(error @ CallError::Refused { .. }) => return Err(error.into()),
                 Err(error) => error,
             };
             let has_timed_out = sent.elapsed() >= timeout;
@@ -53,7 +86,7 @@ impl Payments {
             // 2. Pause, or give up.
             if !attempts.again().await {
                 tracing::warn!(path, %error, "the card gateway does not answer");
-                return Err(error);
+                return Err(Failure::Unknown);
             }
 
             // 3. Prepare the next try. It must not run without a claim.
@@ -61,7 +94,7 @@ impl Payments {
                 timeout = LONG_TRY;
             }
             if self.extend_claims_for(timeout, claimed).await.is_err() {
-                return Err(error);
+                return Err(Failure::Unknown);
             }
             tracing::debug!(path, %error, "calls the card gateway again");
         }

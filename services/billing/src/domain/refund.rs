@@ -3,15 +3,22 @@
 //! A refund is written first, which reserves its amount; then the card gateway is called; then the
 //! refund is done. The client chooses the id, so a retry gets the same answer, and repeats the call
 //! if its outcome is unknown.
+//!
+//! Support staff can also refund at the card gateway itself. Billing notices that when the gateway
+//! refuses an amount, and then copies those refunds from the ledger.
 
 use ticketing_types::billing::{RefundPayment, RefundView};
-use ticketing_types::gateway::{self, LedgerEntry};
+use ticketing_types::gateway::{self, EntryKind, LedgerEntry};
 use ticketing_types::{CallContext, PaymentId};
 
 use super::Payments;
 use super::error::PaymentError;
+use super::gateway::Failure;
 use super::payment::leading;
-use crate::store::{Refund, RefundStatus};
+use crate::store::{NotReserved, Refund, RefundStatus};
+
+/// How often a refund of all that is left is tried, if the gateway has less left each time.
+const TRIES_MAX: u32 = 3;
 
 /// The refund, and whether this request has made it (`false`: an earlier one did, or nothing was
 /// left to refund).
@@ -26,7 +33,18 @@ impl Payments {
         request: RefundPayment,
     ) -> Refunded {
         let this = self.clone();
-        self.tasks.finish(async move { this.reserve_and_refund(&context, &id, &request).await }).await
+        let refunding = async move {
+            let mut tries = 1;
+            loop {
+                match this.reserve_and_refund(&context, &id, &request).await {
+                    Err(PaymentError::OverRefund { .. }) if request.amount.is_none() && tries < TRIES_MAX => {
+                        tries += 1
+                    }
+                    refunded => return refunded,
+                }
+            }
+        };
+        self.tasks.finish(refunding).await
     }
 
     async fn reserve_and_refund(
@@ -42,8 +60,13 @@ impl Payments {
         if request.amount.is_some_and(|amount| amount.currency() != currency) {
             return Err(PaymentError::CurrencyMismatch);
         }
-        let refund = self.store.reserve_refund(payment, request, currency).await?.map_err(over_refund)?;
-        if request.amount.is_some_and(|amount| amount != refund.amount) {
+        let refund =
+            self.store.reserve_refund(payment, request, currency).await?.map_err(|why| match why {
+                NotReserved::TooMuch(left) => over_refund(left),
+                NotReserved::OthersPending => PaymentError::InProgress,
+            })?;
+        // An earlier request with this id may have asked for something else.
+        if request.amount.map_or(refund.refundable_minor > 0, |amount| amount != refund.amount) {
             return Err(PaymentError::RefundMismatch);
         }
         match refund.status {
@@ -56,8 +79,9 @@ impl Payments {
     /// Calls the gateway for a refund that is reserved. The key is always stable: `Payment-Key` is
     /// about charges only.
     pub(crate) async fn settle_refund(&self, context: &CallContext, refund: Refund) -> Refunded {
+        let own_keys = format!("{}:refund:", refund.payment_id);
         let call = || gateway::Refund {
-            key: format!("{}:refund:{}", refund.payment_id, refund.refund_id),
+            key: format!("{own_keys}{}", refund.refund_id),
             reference: refund.payment_id.clone(),
             amount: refund.amount,
         };
@@ -66,10 +90,15 @@ impl Payments {
                 self.store.end_refund(&refund, Some(&entry.id)).await?;
                 Ok((view(refund), true))
             }
-            Err(error) if error.slug() == "over-refund" => {
+            Err(Failure::OverRefund) => {
+                let mut outside =
+                    self.ledger_of(&refund.payment_id).await.map_err(|_| PaymentError::Unknown)?;
+                outside.retain(|entry| entry.kind == EntryKind::Refund && !entry.key.starts_with(&own_keys));
                 self.store.end_refund(&refund, None).await?;
-                Err(PaymentError::OverRefund { refundable_minor: refund.refundable_minor })
+                let refundable_minor = self.store.copy_refunds(&refund.attempt_id, &outside).await?;
+                Err(PaymentError::OverRefund { refundable_minor })
             }
+            Err(Failure::KeyReused) => Err(PaymentError::RefundMismatch),
             Err(_) => Err(PaymentError::Unknown),
         }
     }

@@ -22,6 +22,7 @@ fn answered() -> Vec<Problem> {
         GuardError::WaitTimeout.into(),
         GuardError::LockRefused.into(),
         PaymentError::Database(sqlx::Error::PoolTimedOut),
+        PaymentError::NothingDone(sqlx::Error::PoolTimedOut),
     ];
     answered.into_iter().map(Problem::from).collect()
 }

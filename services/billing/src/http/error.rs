@@ -26,12 +26,15 @@ impl From<PaymentError> for Problem {
             PaymentError::InProgress => (StatusCode::SERVICE_UNAVAILABLE, "payment-in-progress"),
             PaymentError::Unknown => (StatusCode::SERVICE_UNAVAILABLE, "payment-unknown"),
             PaymentError::Guard(error) => return error.into(),
-            PaymentError::Database(error) => return service_db::problem(&error),
+            PaymentError::Database(error) => return service_db::problem_after_effect(&error),
+            PaymentError::NothingDone(error) => return service_db::problem(&error),
             PaymentError::Injected(problem) => return problem,
         };
         let problem = Self::new(status, slug).detail(detail);
         match status {
-            StatusCode::SERVICE_UNAVAILABLE => problem.retry_after(Duration::from_secs(1)),
+            StatusCode::SERVICE_UNAVAILABLE => {
+                problem.retry_after(Duration::from_secs(1)).with("outcome", "unknown")
+            }
             _ => problem,
         }
     }

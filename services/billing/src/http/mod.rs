@@ -118,7 +118,7 @@ async fn get_payment(
     State(state): State<AppState>,
     ApiPath(id): ApiPath<PaymentId>,
 ) -> Result<Json<PaymentView>, Problem> {
-    let rows = state.payments.store.find(&id).await.map_err(PaymentError::from)?;
+    let rows = state.payments.store.find(&id).await.map_err(PaymentError::NothingDone)?;
     let payment = leading(&rows).ok_or(PaymentError::NotFound)?;
     Ok(Json(payment.view()))
 }
@@ -191,7 +191,7 @@ async fn void(
         (status = 400, description = "`invalid-request`"),
         (status = 404, description = "`payment-not-found`"),
         (status = 422, description = "`over-refund` with `refundable`, `refund-mismatch`, `currency-mismatch`"),
-        (status = 503, description = "`payment-unknown`, `outcome-unknown`, `database-busy`: send it again with the same id"),
+        (status = 503, description = "`payment-unknown`, `payment-in-progress`, `outcome-unknown`: send it again with the same id"),
     )
 )]
 async fn refund(
@@ -222,14 +222,14 @@ async fn audit_records(
     ApiJson(lookup): ApiJson<PaymentIds>,
 ) -> Result<Json<BillingRecords>, Problem> {
     check_count(&lookup.payment_ids)?;
-    let records = state.payments.store.audit(&lookup.payment_ids).await.map_err(PaymentError::from)?;
+    let records = state.payments.store.audit(&lookup.payment_ids).await.map_err(PaymentError::NothingDone)?;
     Ok(Json(records))
 }
 
 /// List the ids of all payments, for the audit of the whole shop.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
-    Ok(Json(state.payments.store.stored_ids().await.map_err(PaymentError::from)?))
+    Ok(Json(state.payments.store.stored_ids().await.map_err(PaymentError::NothingDone)?))
 }
 
 fn check_count(payment_ids: &[PaymentId]) -> Result<(), Problem> {

@@ -10,7 +10,7 @@ use service_db::{Batch, Db, Migrations};
 
 use crate::domain::payment::Payment;
 
-pub(crate) use refunds::{Refund, RefundStatus};
+pub(crate) use refunds::{NotReserved, Refund, RefundStatus};
 
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;

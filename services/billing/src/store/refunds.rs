@@ -8,6 +8,7 @@ use std::ops::Range;
 use chrono::{DateTime, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
 use ticketing_types::billing::RefundPayment;
+use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{Currency, Money, PaymentId, RefundId};
 
 use super::Store;
@@ -37,35 +38,51 @@ pub(crate) struct Refund {
     pub(crate) tries: i32,
 }
 
+/// Why no refund was written.
+pub(crate) enum NotReserved {
+    /// Only so much can be refunded.
+    TooMuch(i64),
+    /// "All that is left" is not known yet, because the gateway may still refuse another refund.
+    OthersPending,
+}
+
 impl Store {
     /// Writes a refund and reserves its amount; without an amount, all that can be refunded. Returns an earlier refund with
-    /// this id as it is. `Err` with what can be refunded, if that is less.
+    /// this id as it is, unless the gateway has refused it and this request has no amount.
     pub(crate) async fn reserve_refund(
         &self,
         payment: &Payment,
         request: &RefundPayment,
         currency: Currency,
-    ) -> sqlx::Result<Result<Refund, i64>> {
-        const LOCK: &str =
-            "update payment set version = version + 1, updated_at = $2 where attempt_id = $1 returning *";
+    ) -> sqlx::Result<Result<Refund, NotReserved>> {
         const FIND: &str = "select * from refund where payment_id = $1 and refund_id = $2";
-        const TAKE: &str = "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
-        const INSERT: &str = "insert into refund (payment_id, refund_id, attempt_id, amount_minor, currency, \
-            refundable_minor, status, created_at, updated_at) values ($1, $2, $3, $4, $5, $6, 'pending', $7, $7)";
+        const DELETE: &str = "delete from refund where payment_id = $1 and refund_id = $2";
+        const PENDING: &str = "select count(*) from refund where payment_id = $1 and status = 'pending'";
         let reserve = |mut tx: Tx| async move {
-            let payment: Payment = with_tx!(tx, c => {
-                sqlx::query_as(LOCK).bind(&payment.attempt_id).bind(Utc::now()).fetch_one(c).await
-            })?;
+            let payment = lock(&mut tx, &payment.attempt_id).await?;
             let existing: Option<Refund> = with_tx!(tx, c => {
                 sqlx::query_as(FIND).bind(&payment.payment_id).bind(&request.id).fetch_optional(c).await
             })?;
-            if let Some(refund) = existing {
-                return Ok(tx.rollback(Ok(refund)));
+            match existing {
+                // The gateway has no entry with its key, so the id can serve for what is left now.
+                Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
+                    with_tx!(tx, c => {
+                        sqlx::query(DELETE).bind(&payment.payment_id).bind(&request.id).execute(c).await.map(|_| ())
+                    })?
+                }
+                Some(refund) => return Ok(tx.rollback(Ok(refund))),
+                None => {}
+            }
+            if request.amount.is_none() {
+                let pending: i64 = with_tx!(tx, c => sqlx::query_scalar(PENDING).bind(&payment.payment_id).fetch_one(c).await)?;
+                if pending > 0 {
+                    return Ok(tx.rollback(Err(NotReserved::OthersPending)));
+                }
             }
             let left = payment.refundable_minor();
             let amount_minor = request.amount.map_or(left, Money::amount_minor);
             if payment.status != Status::Captured || amount_minor > left {
-                return Ok(tx.rollback(Err(left)));
+                return Ok(tx.rollback(Err(NotReserved::TooMuch(left))));
             }
             let mut refund = Refund {
                 payment_id: payment.payment_id,
@@ -80,24 +97,43 @@ impl Store {
                 refund.status = RefundStatus::Done;
                 return Ok(tx.rollback(Ok(refund)));
             }
-            with_tx!(tx, c => {
-                sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ())
-            })?;
-            with_tx!(tx, c => sqlx::query(INSERT)
-                .bind(&refund.payment_id)
-                .bind(&refund.refund_id)
-                .bind(&refund.attempt_id)
-                .bind(amount_minor)
-                .bind(currency.code())
-                .bind(refund.refundable_minor)
-                .bind(Utc::now())
-                .execute(c)
-                .await
-                .map(|_| ())
-            )?;
+            insert(&mut tx, &refund, None).await?;
             Ok(tx.commit(Ok(refund)))
         };
         self.db.write(reserve).await
+    }
+
+    /// Records refunds that were made at the gateway itself, unless they are known. Returns what can
+    /// still be refunded.
+    pub(crate) async fn copy_refunds(&self, attempt_id: &str, entries: &[LedgerEntry]) -> sqlx::Result<i64> {
+        const KNOWN: &str =
+            "select gateway_entry_id from refund where payment_id = $1 and gateway_entry_id is not null";
+        let copy = |mut tx: Tx| async move {
+            let payment = lock(&mut tx, attempt_id).await?;
+            let known: Vec<String> =
+                with_tx!(tx, c => sqlx::query_scalar(KNOWN).bind(&payment.payment_id).fetch_all(c).await)?;
+            let mut left = payment.refundable_minor();
+            for entry in entries.iter().filter(|entry| !known.contains(&entry.id)) {
+                let Ok(refund_id) = RefundId::parse(format!("gateway-{}", entry.id)) else { continue };
+                // It may not fit while other refunds are pending. The gateway will refuse one of
+                // those, which copies it.
+                if (1..=left).contains(&entry.amount.amount_minor()) {
+                    left -= entry.amount.amount_minor();
+                    let refund = Refund {
+                        payment_id: payment.payment_id.clone(),
+                        refund_id,
+                        attempt_id: attempt_id.to_owned(),
+                        amount: entry.amount,
+                        refundable_minor: left,
+                        status: RefundStatus::Done,
+                        tries: 0,
+                    };
+                    insert(&mut tx, &refund, Some(&entry.id)).await?;
+                }
+            }
+            Ok(tx.commit(left))
+        };
+        self.db.write(copy).await
     }
 
     /// Ends a pending refund: done, with the gateway's entry; or refused, and its amount can be refunded again.
@@ -106,8 +142,9 @@ impl Store {
         refund: &Refund,
         gateway_entry_id: Option<&str>,
     ) -> sqlx::Result<()> {
+        // The id may have a lower amount by now, see `reserve_refund`.
         const END: &str = "update refund set status = $3, gateway_entry_id = $4, updated_at = $5 \
-            where payment_id = $1 and refund_id = $2 and status = 'pending'";
+            where payment_id = $1 and refund_id = $2 and status = 'pending' and amount_minor = $6";
         const RETURN: &str = "update payment set refunded_minor = refunded_minor - $2, version = version + 1, \
             updated_at = $3 where attempt_id = $1";
         let status = if gateway_entry_id.is_some() { RefundStatus::Done } else { RefundStatus::Refused };
@@ -118,6 +155,7 @@ impl Store {
                 .bind(status)
                 .bind(gateway_entry_id)
                 .bind(Utc::now())
+                .bind(refund.amount.amount_minor())
                 .execute(c)
                 .await
                 .map(|done| done.rows_affected())
@@ -171,4 +209,34 @@ impl Store {
             .map(|_| ())
         )
     }
+}
+
+/// Locks the row of a payment until the transaction ends, and returns it.
+async fn lock(tx: &mut Tx, attempt_id: &str) -> sqlx::Result<Payment> {
+    const SQL: &str =
+        "update payment set version = version + 1, updated_at = $2 where attempt_id = $1 returning *";
+    with_tx!(tx, c => sqlx::query_as(SQL).bind(attempt_id).bind(Utc::now()).fetch_one(c).await)
+}
+
+/// Writes a refund, and adds its amount to the row of its payment.
+async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) -> sqlx::Result<()> {
+    const TAKE: &str = "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
+    const INSERT: &str = "insert into refund (payment_id, refund_id, attempt_id, amount_minor, currency, \
+        refundable_minor, status, gateway_entry_id, created_at, updated_at) values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $9)";
+    let (amount_minor, currency) = (refund.amount.amount_minor(), refund.amount.currency());
+    with_tx!(tx, c => sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ()))?;
+    with_tx!(tx, c => sqlx::query(INSERT)
+        .bind(&refund.payment_id)
+        .bind(&refund.refund_id)
+        .bind(&refund.attempt_id)
+        .bind(amount_minor)
+        .bind(currency.code())
+        .bind(refund.refundable_minor)
+        .bind(refund.status)
+        .bind(gateway_entry_id)
+        .bind(Utc::now())
+        .execute(c)
+        .await
+        .map(|_| ())
+    )
 }

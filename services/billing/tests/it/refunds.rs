@@ -61,6 +61,22 @@ testkit::for_each_engine! {
         world.stop().await;
     }
 
+    async fn all_that_is_left_waits_for_a_pending_refund_and_is_not_an_earlier_part(db: TestDb) {
+        let world = World::start(&db).await;
+        let rest = |refund_id: &str| world.call(Method::POST, "/v1/payments/p-1/refunds").json(&json!({ "id": refund_id }));
+        world.captured("p-1").await;
+        let unanswered = world.refund("p-1", "r-1", 200).header("fault", "gateway.before-charge=error=503");
+        assert_eq!(unanswered.answer().await.outcome(), (503, "payment-unknown"));
+        // The worker may have ended the first refund by now, and only then is the rest known.
+        let early = rest("r-2").answer().await;
+        let refunded = world.ledger("p-1").await.refunded_minor;
+        assert!(early.outcome() == (503, "payment-in-progress") || refunded == 500, "{early:?}");
+        world.refund("p-1", "r-1", 200).final_answer().await;
+        assert_eq!(rest("r-1").answer().await.outcome(), (422, "refund-mismatch"));
+        assert_eq!(rest("r-2").final_answer().await.body["amount"], eur(300));
+        world.stop().await;
+    }
+
     async fn without_an_amount_all_that_is_left_is_given_back_and_nothing_for_nothing(db: TestDb) {
         let world = World::start(&db).await;
         let rest = |id: &str, refund_id: &str| {
