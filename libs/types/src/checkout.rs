@@ -75,14 +75,21 @@ pub struct PurchaseView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<Money>,
     /// Why it was rejected: the slug of the problem (`sold-out`, `payment-declined`, …).
+    /// `needs-decision` if it cannot continue until a person acts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// With the reason `needs-decision`: what stops the purchase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
     /// How the money was protected. Missing in answers that version 0.1 has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
     pub timings: PurchaseTimings,
 }
+
+/// The `reason` of a purchase that cannot continue until a person acts.
+pub const NEEDS_DECISION: &str = "needs-decision";
 
 /// `GET /v1/purchases`: newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -31,6 +31,9 @@ pub struct PendingCounts {
     pub purchases: i64,
     /// The longest time for which one of them has made no progress; 0 if there is none.
     pub stalled_seconds: i64,
+    /// Those that cannot continue until a person acts.
+    #[serde(default)]
+    pub need_decision: i64,
 }
 
 /// Who has made a purchase, and how its money was protected.

@@ -71,7 +71,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
-        beginning: Semaphore::new(domain::key::BEGINNING_MAX).into(),
+        beginning: Semaphore::new(domain::buy::BEGINNING_MAX).into(),
         mutexes: guards.mutexes(),
         guards,
         lock_wait: config.lock_wait,

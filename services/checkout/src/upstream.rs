@@ -14,6 +14,28 @@ use ticketing_types::{CallContext, ChargeStrategy, PaymentId, PurchaseId};
 
 type Answer<T> = Result<T, CallError>;
 
+/// Why a service has refused a request, as far as a purchase must tell the reasons apart.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    LockLost,
+    HoldEnded,
+    HoldConfirmed,
+    PaymentVoided,
+    Other,
+}
+
+impl Refusal {
+    pub(crate) fn of(error: &CallError) -> Option<Self> {
+        matches!(error, CallError::Refused { .. }).then(|| match error.slug() {
+            "stale-fencing-token" => Self::LockLost,
+            "hold-expired" | "hold-closed" | "hold-not-found" => Self::HoldEnded,
+            "hold-confirmed" => Self::HoldConfirmed,
+            "payment-voided" => Self::PaymentVoided,
+            _ => Self::Other,
+        })
+    }
+}
+
 /// The two services, and the context that each request passes on to them.
 pub(crate) struct Upstream<'a> {
     pub(crate) inventory: &'a Peer,

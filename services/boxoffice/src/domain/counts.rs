@@ -63,6 +63,11 @@ pub(crate) fn pending(pending: PendingCounts) -> Vec<Sample> {
             "The longest time for which a pending purchase has made no progress",
             pending.stalled_seconds,
         ),
+        sample(
+            "purchases_needing_decision",
+            "Purchases that cannot continue until a person acts",
+            pending.need_decision,
+        ),
     ]
 }
 

@@ -5,52 +5,36 @@
 //! worker also ends purchases, without any request.
 
 use axum::http::StatusCode;
-use chrono::{DateTime, Utc};
 use service_kit::Problem;
 use ticketing_types::PurchaseId;
-use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 
-use super::Checkout;
 use super::purchase::Purchase;
 use super::saga::Rejection;
 
-impl Checkout {
-    /// Sets the answer of a purchase that is sold or rejected. The first answer stays, also if the
-    /// purchase is refunded later.
-    pub(super) fn set_answer(&self, purchase: &mut Purchase, at: DateTime<Utc>) {
-        if purchase.answer_status.is_some() || purchase.saga.status() == PurchaseStatus::Pending {
-            return;
-        }
-        purchase.timings.total_ms = (at - purchase.created_at).num_milliseconds().max(0) as f64;
-        // This field is the function `answer_of` below, unless a user of this crate has replaced it.
-        if let Some((status, body)) = (self.answer_of)(purchase) {
-            (purchase.answer_status, purchase.answer_body) = (Some(status.into()), Some(body));
-        }
-    }
-}
-
-/// Returns the status and the body for a purchase that is sold or rejected. A pending one has no
-/// answer yet, and a cancelled one got its answer when it was completed.
+/// Returns the status and the body for a purchase that is not pending.
 pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
-    match purchase.saga.status() {
+    let problem = match purchase.saga.status() {
+        PurchaseStatus::Pending => return None,
         PurchaseStatus::Completed => {
-            let body =
-                serde_json::to_string(&purchase.view()).expect("a view is plain data with string keys");
-            Some((StatusCode::CREATED.as_u16(), body))
+            let sold = PurchaseView { status: PurchaseStatus::Completed, ..purchase.view() };
+            let body = serde_json::to_string(&sold).expect("a view is plain data with string keys");
+            return Some((StatusCode::CREATED.as_u16(), body));
         }
-        PurchaseStatus::Rejected => {
-            // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
-            let note = format!(
-                "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets the \
-                 earlier answer again, even if the cause has gone. To try again, use a new key.",
-                purchase.created_at.format("%F %T UTC")
-            );
-            let problem = problem_of(purchase.saga.rejection()?).with("note", note);
-            let problem = problem.instance(path(&purchase.id)).with("purchase_id", &purchase.id);
-            Some((problem.status.as_u16(), problem.to_json().to_string()))
+        PurchaseStatus::Rejected => problem_of(purchase.saga.rejection()?),
+        // It usually keeps the answer of its sale. But versions before 0.6 could lose that.
+        PurchaseStatus::Cancelled => {
+            problem_of(&Rejection::new("purchase-cancelled", "the purchase was cancelled; no money is kept"))
         }
-        PurchaseStatus::Pending | PurchaseStatus::Cancelled => None,
-    }
+    };
+    // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
+    let note = format!(
+        "This Idempotency-Key got this answer when it was first used, at {}. Each later request with it gets the \
+         earlier answer again, even if the cause has gone. To try again, use a new key.",
+        purchase.created_at.format("%F %T UTC")
+    );
+    let problem = problem.with("note", note).instance(path(&purchase.id)).with("purchase_id", &purchase.id);
+    Some((problem.status.as_u16(), problem.to_json().to_string()))
 }
 
 /// Returns the buyer's error for a refusal of inventory or billing.

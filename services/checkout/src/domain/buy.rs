@@ -1,4 +1,4 @@
-//! Executes a request to buy: begins its purchase, runs its steps, and returns what the buyer gets.
+//! Executes a request to buy: begins its purchase, starts a driver, and returns what the buyer gets.
 //!
 //! Each request has an *idempotency key*, which the buyer sends again with each retry. The first
 //! request with a key begins a purchase, and the later ones get the answer of that purchase.
@@ -6,24 +6,30 @@
 //! The purchase runs in its own task, and the request only waits for that task. So a purchase is not
 //! left half done if the buyer disconnects, or if the request must answer "still in progress".
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use guard::ClientConnection;
+use guard::{ClientConnection, fence};
+use service_db::is_outcome_unknown;
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::{CallContext, PurchaseId};
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 
-use super::Checkout;
-use super::driver::Driven;
-use super::key::KeyOwner;
+use super::begin::Begun;
+pub use super::begin::CRITICAL_SECTION;
+use super::driver::{Driver, Stop};
+pub use super::error::CheckoutError;
 use super::purchase::{Order, Purchase, Terms};
 use super::saga::{Rejection, State};
-
-pub use super::begin::CRITICAL_SECTION;
-pub use super::error::CheckoutError;
+use super::{Checkout, handover, stepping};
 
 /// Purchases that an instance works on at the same time.
 const PURCHASES_MAX: usize = 8192;
+/// How often a request enters the critical section, if it loses its lock each time.
+const TRIES_MAX: u32 = 3;
+/// The number of permits: how many purchases an instance begins at the same time.
+pub(crate) const BEGINNING_MAX: usize = 32;
+/// How long a purchase waits for a permit.
+const PERMIT_WAIT: Duration = Duration::from_millis(500);
 
 /// What the buyer gets.
 #[derive(Debug)]
@@ -47,99 +53,126 @@ impl Checkout {
             let why = Rejection::new("overloaded", "too many purchases are in progress");
             return Err(CheckoutError::Busy(why));
         }
-
-        if context.is_step_by_step() {
-            // Boxed, so that the future of an ordinary request does not grow.
-            return Box::pin(self.run_for_presenter(purchase, context)).await;
-        }
-        self.run_in_task(purchase, context).await
-    }
-
-    /// Starts the task of the purchase, and waits for it as long as the request's time budget allows.
-    async fn run_in_task(&self, purchase: Purchase, context: CallContext) -> Result<Bought, CheckoutError> {
-        let id = purchase.id.clone();
-        let deadline = Instant::now() + self.settings.budget;
+        let (id, mut this) = (purchase.id.clone(), self.clone());
+        let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
+        let deadline = Instant::now() + this.settings.budget;
 
         // `client` tells the task if the buyer disconnects. The task then stops only if it still waits
         // for its first lock, and so has done nothing.
         let client = ClientConnection::default();
         let task = self.tasks.finish({
-            let (this, client) = (self.clone(), client.clone());
+            let client = client.clone();
             async move { this.begin_and_drive(purchase, context, &client, deadline).await }
         });
         match client.watch_during(timeout_at(deadline.into(), task)).await {
             Ok(bought) => bought,
-            Err(_elapsed) => self.answer_as_saved(id).await,
+            Err(_elapsed) => self.answer_as_saved(&id).await,
         }
     }
 
-    /// Does the work of the task.
     async fn begin_and_drive(
         &self,
-        mut purchase: Purchase,
+        purchase: Purchase,
         context: CallContext,
         client: &ClientConnection,
         deadline: Instant,
     ) -> Result<Bought, CheckoutError> {
-        // 1. Save the new purchase, unless an earlier one has its key (`key.rs`).
-        if let KeyOwner::Earlier(earlier) = self.begin_or_find(&purchase, &context, client).await? {
-            return answer_retry(earlier, &purchase.order);
+        if let Some(earlier) = self.begin_or_find(&purchase, &context, client).await? {
+            return self.answer_retry(earlier, &purchase.order).await;
         }
+        let mut driver = Driver::new(self, purchase, context, deadline);
+        let (stop, purchase) = (handover::drive(&mut driver).await, driver.purchase);
+        match (stop, purchase.saga.state(), purchase.saga.rejection()) {
+            (Stop::Unfinished, ..) => self.answer_as_saved(&purchase.id).await,
+            // Inventory was busy. The purchase is deleted, so the buyer can retry.
+            (_, State::Busy, Some(why)) => Err(CheckoutError::Busy(why.clone())),
+            _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
+        }
+    }
 
-        // 2. Hold the seats, reserve the money, and make the tickets (`driver.rs`).
-        match self.drive_purchase(&mut purchase, context, deadline).await {
-            Driven::Finished => answer_finished(purchase),
-            Driven::Unfinished => self.answer_as_saved(purchase.id).await,
+    /// Saves the new purchase (`begin.rs`), or returns the earlier one with its key.
+    async fn begin_or_find(
+        &self,
+        purchase: &Purchase,
+        context: &CallContext,
+        client: &ClientConnection,
+    ) -> Result<Option<Purchase>, CheckoutError> {
+        // Only a few purchases begin at once. So the first buyers of a burst finish early, and most others
+        // find the event sold out before they lock or write anything. That only saves work, so the wait
+        // is short: the requests with the permits may wait for locks that this one does not need.
+        let _permit = timeout(PERMIT_WAIT, self.beginning.acquire()).await;
+        for _ in 0..TRIES_MAX {
+            let begun = match self.sold_out.refusal_of(purchase) {
+                Some(why) => Err(CheckoutError::SoldOut(why)),
+                None => self.begin(purchase, context, client).await,
+            };
+            let refusal = match begun {
+                Ok(Begun::Saved) => return Ok(None),
+                Ok(Begun::KeyInUse | Begun::WriteRefused) => None,
+                Err(error) => Some(self.clean_up_after(error, purchase).await?),
+            };
+            // Only this read shows that nothing was done with the key. And a retry must get its stored
+            // answer, also if the event is sold out or the lock cluster is down.
+            match (self.store.find(&purchase.order).await?, refusal) {
+                (Some(earlier), _) => return Ok(Some(earlier)),
+                (None, Some(refusal)) => return Err(refusal),
+                // This request had lost its lock, or the earlier purchase was just deleted.
+                (None, None) => {}
+            }
+        }
+        Err(CheckoutError::Busy(Rejection::new("busy", "too many requests use this key; nothing was done")))
+    }
+
+    /// Removes what a failed begin has left. Returns the error for a key that turns out to be free, or
+    /// fails if the purchase may have been saved.
+    async fn clean_up_after(
+        &self,
+        error: CheckoutError,
+        purchase: &Purchase,
+    ) -> Result<CheckoutError, CheckoutError> {
+        // When `begin` reads the key, it stores its fencing token in a row of the table `fence`.
+        let name = purchase.order.fence_name();
+        if matches!(error, CheckoutError::Injected(_)) {
+            fence::delete_unused(&self.store.db, &name).await;
+        }
+        let CheckoutError::Unknown(Some(error)) = error else { return Ok(error) };
+        // In the background, because the database may be down. Each step does nothing in the other case.
+        let (this, purchase) = (self.clone(), purchase.clone());
+        self.tasks.spawn(async move {
+            Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
+            fence::delete_unused(&this.store.db, &name).await;
+        });
+        if is_outcome_unknown(&error) { Err(error.into()) } else { Ok(CheckoutError::Database(error)) }
+    }
+
+    /// Answers a request whose key an earlier purchase has.
+    async fn answer_retry(&self, earlier: Purchase, order: &Order) -> Result<Bought, CheckoutError> {
+        // The fingerprint is a hash of the buyer, the cart and the card. A true retry has the same one.
+        if earlier.order.fingerprint != order.fingerprint {
+            return Err(CheckoutError::KeyReused);
+        }
+        // The stored answer decides, not the status: a purchase that is being refunded is pending
+        // again, and keeps its first answer.
+        match earlier.answer_status {
+            Some(_) => Ok(Bought::Ended { purchase: Box::new(earlier), replayed: true }),
+            None => Err(CheckoutError::InProgress(self.announce(earlier).await?.id)),
         }
     }
 
     /// Answers a request that has not finished its purchase. Uses the saved state, because an
     /// unsaved decision may still change.
-    async fn answer_as_saved(&self, id: PurchaseId) -> Result<Bought, CheckoutError> {
-        match self.store.get(&id).await {
-            Ok(Some(purchase)) if purchase.answer_status.is_some() => {
-                Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false })
-            }
-            Ok(Some(purchase)) => Ok(Bought::InProgress(Box::new(purchase.view()))),
-            // The purchase is not inserted yet, is deleted, or cannot be read. A retry of the
-            // request finds out.
-            Ok(None) | Err(_) => Err(CheckoutError::InProgress(id)),
-        }
+    async fn answer_as_saved(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
+        // A purchase that is missing may still be inserted.
+        let purchase = self.store.get(id).await?.ok_or(CheckoutError::Unknown(None))?;
+        Ok(match purchase.answer_status {
+            Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
+            None => Bought::InProgress(Box::new(self.announce(purchase).await?.view())),
+        })
     }
 
-    /// Runs a purchase that the presenter shows step by step. It may wait for minutes, so it gets more
-    /// time, and the recovery worker must not mistake it for an abandoned one (`stepping.rs`).
-    async fn run_for_presenter(
-        &self,
-        purchase: Purchase,
-        context: CallContext,
-    ) -> Result<Bought, CheckoutError> {
-        let keep_alive = self.keep_from_recovery(&purchase.id);
-        let bought = self.with_long_timeouts().run_in_task(purchase, context).await;
-        drop(keep_alive);
-        bought
-    }
-}
-
-/// Answers the request that has finished its own purchase.
-fn answer_finished(purchase: Purchase) -> Result<Bought, CheckoutError> {
-    match (purchase.saga.state(), purchase.saga.rejection()) {
-        // Inventory was busy, and nothing was done. No answer is stored, so the buyer can retry.
-        (State::Busy, Some(why)) => Err(CheckoutError::Busy(why.clone())),
-        _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
-    }
-}
-
-/// Answers a request whose key an earlier purchase has.
-fn answer_retry(earlier: Box<Purchase>, order: &Order) -> Result<Bought, CheckoutError> {
-    // The fingerprint is a hash of the buyer, the cart and the card. A true retry has the same one.
-    if earlier.order.fingerprint != order.fingerprint {
-        return Err(CheckoutError::KeyReused);
-    }
-    // The stored answer decides, not the status: a purchase that is being refunded is pending
-    // again, and keeps its first answer.
-    match earlier.answer_status {
-        Some(_) => Ok(Bought::Ended { purchase: earlier, replayed: true }),
-        None => Err(CheckoutError::InProgress(earlier.id)),
+    /// Makes sure that an unfinished purchase is never deleted, before the buyer gets its id.
+    async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
+        let stays = purchase.was_taken_over() || self.store.announce(&purchase.id).await?;
+        if stays { Ok(purchase) } else { Err(CheckoutError::Unknown(None)) }
     }
 }

@@ -6,13 +6,14 @@
 
 use std::time::Instant;
 
-use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
+use ticketing_types::checkout::PurchaseView;
 use ticketing_types::{CallContext, PurchaseId};
 use tokio::sync::oneshot;
 use tokio::time::sleep_until;
 
-use super::Checkout;
+use super::driver::Driver;
 use super::error::CheckoutError;
+use super::{Checkout, handover};
 
 impl Checkout {
     /// Cancels a purchase. The status `pending` means that it is still being undone or refunded.
@@ -23,8 +24,8 @@ impl Checkout {
         let task = self.tasks.finish(async move {
             let claimed = this.store.cancel(&purchase_id).await?;
             _ = report_saved.send(());
-            if let Some(mut purchase) = claimed {
-                this.drive_purchase(&mut purchase, context, deadline).await;
+            if let Some(purchase) = claimed {
+                handover::drive(&mut Driver::new(&this, purchase, context, deadline)).await;
             }
             Ok::<_, sqlx::Error>(())
         });
@@ -38,12 +39,6 @@ impl Checkout {
             result = task => result?,
             Ok(()) = saved_and_late => {}
         }
-        let purchase = self.store.get(&id).await?.ok_or(CheckoutError::NotFound)?;
-        let mut view = purchase.view();
-        // The refund has not begun yet.
-        if purchase.cancel_requested && view.status == PurchaseStatus::Completed {
-            view.status = PurchaseStatus::Pending;
-        }
-        Ok(view)
+        Ok(self.store.get(&id).await?.ok_or(CheckoutError::NotFound)?.view())
     }
 }

@@ -1,23 +1,34 @@
-//! The public forms of two methods of `driver.rs`, for programs that use this crate as a library.
+//! Earlier names, for programs that use this crate as a library.
 
 use std::time::Instant;
 
 use ticketing_types::CallContext;
 
-use super::Checkout;
-use super::driver::{Driven, Save};
+use super::driver::{Driver, Stop};
 use super::purchase::Purchase;
+use super::saga::Outcome;
+use super::{Checkout, handover, steps};
 
 impl Checkout {
-    /// Drives a purchase until it is over, or until only its money must be captured. Returns `false` if
-    /// a step had no answer until `deadline`, the purchase cannot be saved, or it was taken over.
+    /// Returns `false` if another driver must continue the purchase.
+    #[deprecated(since = "0.6.0", note = "use `Driver::run`")]
     pub async fn drive(&self, purchase: &mut Purchase, context: CallContext, deadline: Instant) -> bool {
-        self.drive_purchase(purchase, context, deadline).await == Driven::Finished
+        let mut driver = Driver::new(self, purchase.clone(), context, deadline);
+        let stop = handover::drive(&mut driver).await;
+        *purchase = driver.purchase;
+        stop != Stop::Unfinished
     }
 
-    /// Saves how far the purchase has come, and the answer once it is known. Returns `false` if another
-    /// driver has taken it over.
+    #[deprecated(since = "0.6.0", note = "use `Driver::save`")]
     pub async fn save(&self, purchase: &mut Purchase) -> sqlx::Result<bool> {
-        Ok(self.save_progress(purchase).await? == Save::Written)
+        let mut driver = Driver::new(self, purchase.clone(), CallContext::default(), Instant::now());
+        let saved = driver.save().await;
+        *purchase = driver.purchase;
+        saved
+    }
+
+    #[deprecated(since = "0.6.0", note = "use `steps::call`")]
+    pub async fn call(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
+        steps::call(self, purchase, context).await
     }
 }

@@ -1,142 +1,154 @@
-//! Runs a purchase: gets the next step from the saga, executes it, saves if needed, and repeats.
+//! [`Driver`]: runs one purchase, from its saved order to its answer and its end.
 //!
-//! The task that does this is the purchase's *driver*. At first, that is the buyer's request. If it
-//! stops, for example in a crash, the recovery worker takes over. So does a request to cancel.
+//! The order is saved before a driver starts. A usual purchase then holds the seats, authorizes the
+//! payment and confirms the hold, without a write in between. The second write has its tickets and
+//! its answer. The third follows the capture of the money, which `handover.rs` usually leaves to a
+//! worker. A purchase that is refused or cancelled is saved before it is undone, and at its end.
 //!
-//! A driver has a *claim*: a note in the purchase's row that says which task works on it, and until
-//! when. Only the driver with the newest claim can save. An older driver notices that at its next
-//! save, and stops. Until then, both may execute the same step. That is harmless, because inventory
-//! and billing treat the second call as a retry.
+//! The first driver is the buyer's request. It has a *claim*: a note in the purchase's row that says
+//! who works on it, and until when. The process renews its claims. After a crash they run out
+//! within 5 seconds by default, and the recovery worker of any instance starts a new driver from
+//! the last save. A request to cancel takes the claim at once.
+//!
+//! A new driver repeats the steps since that save, and an old one may still be running them. That is
+//! harmless: each call has the id of the purchase, by which inventory and billing recognize a retry.
+//! Only the driver with the newest claim can write.
 
 use std::time::Instant;
 
+use chrono::TimeDelta;
+use guard::GuardError;
 use service_db::is_outcome_unknown;
+use service_kit::Attempts;
 use ticketing_types::CallContext;
 
-use super::Checkout;
-use super::handover::Next;
 use super::purchase::{Purchase, now};
-use super::retry::Undecided;
+use super::saga::{Outcome, Rejection, State};
+pub use super::steps::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD};
+use super::{Checkout, steps};
 
-pub use super::retry::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD};
+/// Up to this age, a purchase retries a step whose lock is not available.
+const LOCK_RETRIES_WITHIN: TimeDelta = TimeDelta::seconds(30);
 
-/// How far a driver has brought its purchase.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Driven {
-    /// The purchase has ended, or it is sold and a worker will capture its money.
-    Finished,
-    /// Another driver must continue the purchase, or already does.
+/// A purchase, and the claim to work on it.
+#[derive(Debug)]
+pub struct Driver<'a> {
+    pub(super) checkout: &'a Checkout,
+    pub purchase: Purchase,
+    pub(super) context: CallContext,
+    /// Until when a step that fails is repeated.
+    deadline: Instant,
+}
+
+/// Where a driver has stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stop {
+    /// The tickets and the answer are saved. Run the driver again to capture the money.
+    Sold,
+    /// The end and the answer are saved.
+    Ended,
+    /// Another driver must continue the purchase, or already does. Only its row says how far it is.
     Unfinished,
 }
 
-/// The result of saving a purchase.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Save {
-    Written,
-    /// Nothing was written, because another driver has a newer claim.
-    TakenOver,
-}
-
-/// Why a driver stops before its purchase is finished.
-enum Interrupted {
-    /// A step had no answer in time, or the purchase could not be saved.
-    NoProgress,
-    /// Another driver has a newer claim.
-    TakenOver,
-}
-
-impl Checkout {
-    /// Runs the remaining steps of a purchase. A step that fails is retried until `deadline`.
-    pub(crate) async fn drive_purchase(
-        &self,
-        purchase: &mut Purchase,
-        context: CallContext,
-        deadline: Instant,
-    ) -> Driven {
+impl<'a> Driver<'a> {
+    /// Takes a purchase that this process has just inserted or claimed.
+    pub fn new(checkout: &'a Checkout, purchase: Purchase, context: CallContext, deadline: Instant) -> Self {
         // Every driver uses the strategies of the buyer's first request.
-        let context = purchase.terms.apply(context);
-        match self.run_saga(purchase, &context, deadline).await {
-            Ok(()) => Driven::Finished,
-            Err(Interrupted::NoProgress) => {
-                // Ends the claim, so that the recovery worker continues the purchase.
-                self.store.give_up(purchase).await;
-                Driven::Unfinished
-            }
-            Err(Interrupted::TakenOver) => {
-                tracing::info!(purchase.id = %purchase.id, "another driver has taken over this purchase");
-                Driven::Unfinished
-            }
-        }
+        Self { checkout, context: purchase.terms.apply(context), purchase, deadline }
     }
 
-    /// Goes from one saved state of the purchase to the next. A usual purchase passes the loop once.
-    async fn run_saga(
-        &self,
-        purchase: &mut Purchase,
-        context: &CallContext,
-        deadline: Instant,
-    ) -> Result<(), Interrupted> {
+    /// Goes from one saved state of the purchase to the next.
+    pub async fn run(&mut self) -> Stop {
         loop {
-            // 1. If the buyer has cancelled, begin to undo or to refund. A sold purchase must first
-            //    capture its money: `cancel` then returns `false`, and succeeds in the next pass.
-            if purchase.cancel_requested && purchase.saga.cancel() {
-                self.save_or_stop(purchase).await?;
-            }
-            if purchase.saga.is_over() {
-                return Ok(());
+            // 1. If the buyer has cancelled, turn around. Otherwise run steps, until one has a
+            //    result that must be saved.
+            let turns_around = self.purchase.cancel_requested && self.purchase.saga.cancel();
+            if !turns_around && !self.run_steps().await {
+                return self.give_up().await;
             }
 
-            // 2. Run steps, and save. A usual purchase holds, authorizes and confirms here.
-            self.run_steps(purchase, context, deadline).await?;
-            self.save_or_stop(purchase).await?;
+            // 2. Save. No further step may run unless that has succeeded.
+            match self.save().await {
+                Ok(true) => {}
+                Ok(false) => return self.give_up().await,
+                Err(error) => {
+                    tracing::error!(purchase.id = %self.purchase.id, %error, "a purchase cannot be saved");
+                    return self.give_up().await;
+                }
+            }
 
-            // 3. The buyer of a sold purchase need not wait for the last step, the capture of the money.
-            match self.hand_over_capture(purchase, context) {
-                Next::WorkerCaptures => return Ok(()),
-                Next::DriverContinues => {}
+            // 3. Stop, if the buyer has an answer now.
+            match self.purchase.saga.state() {
+                State::Capturing => return Stop::Sold,
+                // Its money had to be captured first. The next pass refunds it.
+                State::Completed if self.purchase.cancel_requested => {}
+                _ if self.purchase.saga.is_over() => return Stop::Ended,
+                _ => {}
             }
         }
     }
 
-    /// Runs steps until the saga reaches a state that must be saved. `retry.rs` runs each step.
-    async fn run_steps(
-        &self,
-        purchase: &mut Purchase,
-        context: &CallContext,
-        deadline: Instant,
-    ) -> Result<(), Interrupted> {
-        loop {
-            let before = purchase.saga.state();
-            if let Err(Undecided) = self.run_step(purchase, context, deadline).await {
-                return Err(Interrupted::NoProgress);
-            }
-            if purchase.saga.must_be_saved(before) {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Saves the purchase. If that fails, the driver must not execute another step.
-    async fn save_or_stop(&self, purchase: &mut Purchase) -> Result<(), Interrupted> {
-        match self.save_progress(purchase).await {
-            Ok(Save::Written) => Ok(()),
-            Ok(Save::TakenOver) => Err(Interrupted::TakenOver),
-            Err(error) => {
-                tracing::error!(purchase.id = %purchase.id, %error, "a purchase cannot be saved");
-                Err(Interrupted::NoProgress)
+    /// Runs the steps that the saga names. Returns `false` if one has no result at the deadline.
+    async fn run_steps(&mut self) -> bool {
+        let mut attempts = self.attempts();
+        while !self.purchase.saga.is_over() {
+            let before = self.purchase.saga.state();
+            let outcome = match steps::try_next(self.checkout, &mut self.purchase, &self.context).await {
+                Outcome::Busy(why) if self.is_lock_service_gone(&why) => Outcome::Rejected(why),
+                outcome => outcome,
+            };
+            let is_decided = matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_));
+            self.purchase.saga.record(outcome);
+            if self.purchase.saga.must_be_saved(before) {
+                break;
+            } else if is_decided {
+                attempts = self.attempts();
+            } else if self.checkout.shutdown.is_cancelled() || !attempts.again().await {
+                tracing::info!(purchase.id = %self.purchase.id, step = ?before, "a purchase stays unfinished for now");
+                return false;
             }
         }
+        true
     }
 
-    /// Saves how far the purchase has come, and the buyer's answer once it is known (`answer.rs`).
-    pub(crate) async fn save_progress(&self, purchase: &mut Purchase) -> sqlx::Result<Save> {
-        let at = now();
-        self.set_answer(purchase, at);
-        let is_written = match self.store.save(purchase, at).await {
+    /// Saves the purchase, and keeps the claim. Returns `false` if another driver must continue it.
+    ///
+    /// One statement writes the steps and the answer that follows from them. So a purchase cannot be
+    /// sold, or end, without its answer.
+    pub async fn save(&mut self) -> sqlx::Result<bool> {
+        let (store, at) = (&self.checkout.store, now());
+        self.purchase.set_answer(self.checkout.answer_of, at);
+        match store.save(&self.purchase, at).await {
             // The same write again changes nothing if the first one was committed.
-            Err(error) if is_outcome_unknown(&error) => self.store.save(purchase, at).await?,
-            result => result?,
-        };
-        Ok(if is_written { Save::Written } else { Save::TakenOver })
+            Err(error) if is_outcome_unknown(&error) => store.save(&self.purchase, at).await,
+            written => written,
+        }
+    }
+
+    /// Saves the purchase with the same statement, but ends the claim, so that the recovery worker
+    /// continues it. Changes nothing if another driver has taken it over.
+    pub(crate) async fn give_up(&mut self) -> Stop {
+        self.purchase.set_answer(self.checkout.answer_of, now());
+        self.checkout.store.give_up(&self.purchase).await;
+        Stop::Unfinished
+    }
+
+    fn attempts(&self) -> Attempts {
+        Attempts::within(self.deadline.saturating_duration_since(Instant::now()))
+    }
+
+    /// Whether a step that was "busy" counts as refused, so that the purchase is undone. Otherwise the
+    /// recovery worker would wait forever for a lock service that is gone. Undoing needs no lock.
+    fn is_lock_service_gone(&self, why: &Rejection) -> bool {
+        // The buyer's own request does not decide this. It answers "busy" or "in progress".
+        let may_undo = self.purchase.was_taken_over() && self.purchase.saga.goes_forward();
+        let needs_other_settings = why.members.contains_key(GuardError::PERMANENT);
+        // The age is negative if the clock was set back.
+        let has_failed_too_long = (now() - self.purchase.created_at).abs() > LOCK_RETRIES_WITHIN;
+        may_undo
+            && GuardError::SLUGS.contains(&why.slug.as_str())
+            && (needs_other_settings || has_failed_too_long)
     }
 }

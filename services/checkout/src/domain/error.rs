@@ -23,8 +23,18 @@ pub enum CheckoutError {
     NotFound,
     #[error("{0}")]
     Injected(Problem),
+    /// It is known that nothing was done: the request only reads, or its key is still free.
     #[error(transparent)]
-    Database(#[from] sqlx::Error),
+    Database(sqlx::Error),
+    /// `?` makes this of an error of the database, so "nothing was done" is never said by accident.
+    #[error("the request may have been executed; send the same request again")]
+    Unknown(Option<sqlx::Error>),
+}
+
+impl From<sqlx::Error> for CheckoutError {
+    fn from(error: sqlx::Error) -> Self {
+        Self::Unknown(Some(error))
+    }
 }
 
 /// Without its lock, a request has done nothing.

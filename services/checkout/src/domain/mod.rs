@@ -6,14 +6,12 @@
 //! | [`saga`] | the steps of a purchase, as a pure state machine |
 //! | [`buy`] | the request to buy, and its retries |
 //! | `cancel` | the request to cancel |
-//! | `key` | begins a purchase, or finds the earlier one with its key |
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
-//! | `retry` | repeats one step until it is done or refused |
 //! | [`steps`] | each step as a call to inventory or billing |
 //! | `answer` | the answer that is stored with a purchase |
 //! | `handover` | leaves the capture of the money to a worker |
-//! | `compat` | public forms of the methods of the driver |
+//! | `compat` | earlier names |
 //! | `stepping` | a purchase that the presenter runs step by step |
 //! | [`sold_out`] | remembers events that are sold out |
 //! | [`error`] | why a request failed |
@@ -25,10 +23,8 @@ mod cancel;
 mod compat;
 pub mod driver;
 pub mod error;
-mod handover;
-pub(crate) mod key;
+pub(crate) mod handover;
 pub mod purchase;
-mod retry;
 pub mod saga;
 pub mod sold_out;
 mod stepping;
@@ -48,10 +44,10 @@ use purchase::Purchase;
 
 pub const FAULT_POINTS: [&str; 6] = [
     begin::CRITICAL_SECTION,
-    driver::AFTER_HOLD,
-    driver::AFTER_AUTHORIZE,
-    driver::AFTER_CONFIRM,
-    driver::AFTER_CAPTURE,
+    steps::AFTER_HOLD,
+    steps::AFTER_AUTHORIZE,
+    steps::AFTER_CONFIRM,
+    steps::AFTER_CAPTURE,
     steps::PAYMENT_REQUEST,
 ];
 

@@ -3,7 +3,7 @@
 use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
 use ticketing_types::billing::Card;
-use ticketing_types::checkout::{BuyTickets, PurchaseTimings, PurchaseView};
+use ticketing_types::checkout::{BuyTickets, PurchaseStatus, PurchaseTimings, PurchaseView};
 use ticketing_types::inventory::Ticket;
 use ticketing_types::{
     Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy, idempotency,
@@ -144,6 +144,15 @@ impl Purchase {
         self
     }
 
+    /// Sets the answer, once the purchase is no longer pending. The first answer stays, also after a refund.
+    pub(crate) fn set_answer(&mut self, answer_of: fn(&Self) -> Option<(u16, String)>, at: DateTime<Utc>) {
+        if self.answer_status.is_none() && self.saga.status() != PurchaseStatus::Pending {
+            self.timings.total_ms = (at - self.created_at).num_milliseconds().max(0) as f64;
+            (self.answer_status, self.answer_body) =
+                answer_of(self).map(|(status, body)| (i64::from(status), body)).unzip();
+        }
+    }
+
     pub fn view(&self) -> PurchaseView {
         // A purchase that is cancelled during its confirmation gets its first answer before its
         // refund begins.
@@ -151,12 +160,17 @@ impl Purchase {
         let ticket = |ticket: &Ticket| Ticket { invalid, ..ticket.clone() };
         PurchaseView {
             id: self.id.clone(),
-            status: self.saga.status(),
+            status: match self.saga.status() {
+                // Its refund has not begun yet.
+                PurchaseStatus::Completed if self.cancel_requested => PurchaseStatus::Pending,
+                status => status,
+            },
             buyer: self.order.buyer.clone(),
             items: self.order.items.clone(),
             tickets: self.saga.tickets().iter().map(ticket).collect(),
             amount: self.saga.amount(),
-            reason: self.saga.rejection().map(|why| why.slug.clone()),
+            reason: self.saga.reason().map(str::to_owned),
+            detail: self.saga.obstacle.clone(),
             charge_strategy: Some(self.terms.charge_strategy),
             timings: self.timings,
         }

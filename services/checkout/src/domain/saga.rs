@@ -49,7 +49,7 @@ mod world;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::checkout::{NEEDS_DECISION, PurchaseStatus};
 use ticketing_types::{Money, inventory::Ticket};
 
 /// How far a purchase has come. Stored as JSON in the purchase's row.
@@ -70,6 +70,9 @@ pub struct Saga {
     /// money may be reserved. Voiding a payment that does not exist is harmless.
     #[serde(rename = "authorized")]
     must_void: bool,
+    /// Why a service refuses the next step, which must succeed. Retries continue, but a person must act.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) obstacle: Option<String>,
 }
 
 /// The step that comes next, or the end.
@@ -86,7 +89,7 @@ pub enum State {
     ReleasingHold,
     VoidingPayment,
     Rejected,
-    /// Inventory was busy, and nothing was done. The purchase is deleted.
+    /// Inventory was busy, and nothing was done. The purchase is deleted, unless its buyer has its id.
     Busy,
 
     Refunding,
@@ -173,6 +176,7 @@ impl Saga {
 
     /// Takes the outcome of the step that [`Saga::state`] names.
     pub fn record(&mut self, outcome: Outcome) {
+        self.obstacle.take_if(|_| matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_)));
         match outcome {
             Outcome::Done { amount, tickets } => {
                 self.amount = self.amount.or(amount);
@@ -274,5 +278,9 @@ impl Saga {
     /// Why the purchase is rejected, or is being undone.
     pub fn rejection(&self) -> Option<&Rejection> {
         self.why.as_ref()
+    }
+
+    pub(crate) fn reason(&self) -> Option<&str> {
+        self.obstacle.as_ref().map(|_| NEEDS_DECISION).or(self.rejection().map(|why| why.slug.as_str()))
     }
 }

@@ -15,6 +15,7 @@ use service_kit::CallError;
 use ticketing_types::inventory::ShortLine;
 use ticketing_types::{Cart, EventId};
 
+use super::purchase::Purchase;
 use super::saga::Rejection;
 
 const REMEMBERED: Duration = Duration::from_secs(1);
@@ -31,8 +32,7 @@ impl std::panic::RefUnwindSafe for SoldOut {}
 impl SoldOut {
     /// Learns from inventory's refusal of a cart.
     pub(super) fn learn(&self, refusal: &CallError) {
-        let sold_out = refusal.problem().filter(|problem| problem.slug == "sold-out");
-        let lines: Option<Vec<ShortLine>> = sold_out.and_then(|problem| problem.member("lines"));
+        let lines: Option<Vec<ShortLine>> = refusal.problem().and_then(|problem| problem.member("lines"));
         self.remember(&lines.unwrap_or_default());
     }
 
@@ -47,8 +47,13 @@ impl SoldOut {
         }
     }
 
+    /// Not under a strategy that can oversell: its writes overwrite each other, so seats can come back.
+    pub(super) fn refusal_of(&self, purchase: &Purchase) -> Option<Rejection> {
+        purchase.terms.strategy.never_oversells().then(|| self.refuse(&purchase.order.items))?
+    }
+
     /// Returns why inventory would refuse this cart; `None` unless all of its events are sold out.
-    pub(super) fn refuse(&self, cart: &Cart) -> Option<Rejection> {
+    fn refuse(&self, cart: &Cart) -> Option<Rejection> {
         let now = Instant::now();
         let events = self.0.lock();
         let lines = cart.by_event().into_iter().map(|(event_id, requested)| {

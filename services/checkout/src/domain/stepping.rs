@@ -17,22 +17,16 @@ use super::{Checkout, Settings};
 /// Shorter than any `Driving::silence_max`.
 const TOUCH_EVERY: Duration = Duration::from_secs(5);
 
-impl Checkout {
-    /// Returns a clone whose time limits are long enough for a request with breakpoints.
-    pub(super) fn with_long_timeouts(&self) -> Self {
-        let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
-        let settings = Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..self.settings };
-        Self { settings, ..self.clone() }
-    }
-
-    /// Keeps the purchase claimed by this instance until the result is dropped.
-    pub(super) fn keep_from_recovery(&self, id: &PurchaseId) -> AbortOnDropHandle<()> {
-        let (store, id) = (self.store.clone(), id.clone());
-        AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, self.shutdown.clone(), move || {
-            let (store, id) = (store.clone(), id.clone());
-            async move { store.touch(&id).await }
-        })))
-    }
+/// Raises the time limits of this clone, and keeps the purchase claimed until the result is dropped.
+pub(super) fn be_patient(checkout: &mut Checkout, id: &PurchaseId) -> AbortOnDropHandle<()> {
+    let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
+    checkout.settings =
+        Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..checkout.settings };
+    let (store, id) = (checkout.store.clone(), id.clone());
+    AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, checkout.shutdown.clone(), move || {
+        let (store, id) = (store.clone(), id.clone());
+        async move { store.touch(&id).await }
+    })))
 }
 
 /// Waits before the card is charged, if the request has breakpoints.

@@ -1,21 +1,28 @@
 //! Executes a step of the saga as a call to inventory or billing, and turns the answer into an [`Outcome`].
 //!
 //! A failed call was refused, was not executed, or may have been executed: [`CallError`] says which.
-//! `retry.rs` repeats the step if necessary. Only one case is repeated here, without a pause: a hold
+//! The driver repeats the step if necessary. Only one case is repeated here, without a pause: a hold
 //! for which inventory had lost its lock.
 
 use std::time::Instant;
 
-use service_kit::{CallError, Effect, Problem};
-use ticketing_types::billing::{AuthorizePayment, PaymentView, RefundPayment, RefundView};
+use service_kit::{CallError, Effect, Problem, traces};
+use ticketing_types::billing::{AuthorizePayment, RefundPayment};
 use ticketing_types::inventory::PlaceHold;
 use ticketing_types::{CallContext, Money, PurchaseId, RefundId};
+use tracing::Instrument as _;
 
 use super::Checkout;
 use super::purchase::Purchase;
 use super::saga::{Outcome, Rejection, State};
-use crate::upstream::Upstream;
+use super::stepping::breakpoint_before_charge;
+use crate::upstream::{Refusal, Upstream};
 
+/// The points at which an experiment can inject a fault: a step is done, and not saved yet.
+pub const AFTER_HOLD: &str = "checkout.after-hold";
+pub const AFTER_AUTHORIZE: &str = "checkout.after-authorize";
+pub const AFTER_CONFIRM: &str = "checkout.after-confirm";
+pub const AFTER_CAPTURE: &str = "checkout.after-capture";
 /// The fault point before the request that authorizes the payment. `duplicate` delivers it twice,
 /// as a proxy that retries would.
 pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
@@ -23,78 +30,100 @@ pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 /// Retries of a hold whose lock was lost each time.
 const LOST_LOCK_RETRIES_MAX: u32 = 2;
 
-impl Checkout {
-    /// Calls the service that executes the next step of `purchase`.
-    pub async fn call(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
-        let (state, id) = (purchase.saga.state(), &purchase.id);
-        let (upstream, called) = (self.upstream(context), Instant::now());
-        let result = match state {
-            State::PlacingHold => return self.place_hold(purchase, context).await,
-            State::Authorizing => self.authorize(purchase, context).await.map(|_| done(None)),
-            State::ConfirmingHold => confirm(&upstream, purchase).await,
-            State::Capturing => upstream.capture(id).await.map(|payment| done(payment.amount)),
-            State::ReleasingHold => upstream.release_hold(id).await.map(|()| done(None)),
-            State::VoidingPayment => upstream.void(id).await.map(|_| done(None)),
-            State::RevokingTickets => upstream.cancel_tickets(id).await.map(|()| done(None)),
-            State::Refunding => refund(&upstream, id).await.map(|_| done(None)),
-            State::Completed | State::Rejected | State::Busy | State::Cancelled => return done(None),
-        };
-        if matches!(state, State::Authorizing | State::Capturing | State::VoidingPayment) {
-            purchase.timings.payment_ms += called.elapsed().as_secs_f64() * 1000.0;
-        }
-        result.unwrap_or_else(|error| failed(state, error))
-    }
+type Called = Result<Outcome, CallError>;
 
-    pub(crate) fn upstream<'a>(&'a self, context: &'a CallContext) -> Upstream<'a> {
-        Upstream { inventory: &self.inventory, billing: &self.billing, context }
+/// Executes the next step once, with its breakpoint, its span and the fault point after it.
+pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
+    let state = purchase.saga.state();
+    if state == State::Authorizing {
+        breakpoint_before_charge(context).await;
     }
+    let span = tracing::info_span!(
+        "step",
+        step = ?state,
+        purchase.id = %purchase.id,
+        strategy = %purchase.terms.strategy,
+        trace.id = context.trace_id(),
+    );
+    traces::join(&span, "checkout", context.traceparent.as_deref());
+    let outcome = call(checkout, purchase, context).instrument(span).await;
+    let point = match (&outcome, state) {
+        (Outcome::Done { .. }, State::PlacingHold) => AFTER_HOLD,
+        (Outcome::Done { .. }, State::Authorizing) => AFTER_AUTHORIZE,
+        (Outcome::Done { .. }, State::ConfirmingHold) => AFTER_CONFIRM,
+        (Outcome::Done { .. }, State::Capturing) => AFTER_CAPTURE,
+        _ => return outcome,
+    };
+    // An injected error stands for an answer that did not arrive.
+    let injected = checkout.faults.at(point, context).scope(purchase.id.as_str()).hit().await;
+    injected.map_or(Outcome::Unknown, |_| outcome)
+}
 
-    async fn authorize(&self, purchase: &Purchase, context: &CallContext) -> Result<PaymentView, CallError> {
-        let amount = purchase.saga.amount().expect("the price is known once the seats are held");
-        let request =
-            AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
-        let upstream = self.upstream(context);
-        let send = || upstream.authorize(&purchase.id, &request);
-        match self.faults.at(PAYMENT_REQUEST, context).scope(purchase.id.as_str()).hit().await {
-            // The healthy instances take turns, so the copy goes to another one.
-            Ok(Some(Effect::Duplicate)) => {
-                let (first, copy) = tokio::join!(send(), send());
-                first.or(copy)
+/// Calls the service that executes the next step of `purchase`.
+pub async fn call(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
+    let (state, id) = (purchase.saga.state(), &purchase.id);
+    let (upstream, called) = (upstream(checkout, context), Instant::now());
+    let result = match state {
+        State::PlacingHold => place_hold(checkout, &upstream, purchase).await,
+        State::Authorizing => authorize(checkout, &upstream, purchase).await,
+        State::ConfirmingHold => confirm(&upstream, purchase).await,
+        State::Capturing => upstream.capture(id).await.map(|payment| done(payment.amount)),
+        State::ReleasingHold => upstream.release_hold(id).await.map(|()| done(None)),
+        State::VoidingPayment => upstream.void(id).await.map(|_| done(None)),
+        State::RevokingTickets => upstream.cancel_tickets(id).await.map(|()| done(None)),
+        State::Refunding => refund(&upstream, id).await,
+        State::Completed | State::Rejected | State::Busy | State::Cancelled => return done(None),
+    };
+    if matches!(state, State::Authorizing | State::Capturing | State::VoidingPayment) {
+        purchase.timings.payment_ms += called.elapsed().as_secs_f64() * 1000.0;
+    }
+    result.unwrap_or_else(|error| failed(purchase, error))
+}
+
+pub(crate) fn upstream<'a>(checkout: &'a Checkout, context: &'a CallContext) -> Upstream<'a> {
+    Upstream { inventory: &checkout.inventory, billing: &checkout.billing, context }
+}
+
+async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut Purchase) -> Called {
+    let (Checkout { settings, sold_out, .. }, order) = (checkout, &purchase.order);
+    let request =
+        PlaceHold { buyer: order.buyer.clone(), items: order.items.clone(), ttl_ms: Some(settings.hold_ttl) };
+    let mut retries = 0;
+    let hold = loop {
+        match upstream.place_hold(&purchase.id, &request, settings.lock_call_timeout).await {
+            // A retry acquires the lock again.
+            Err(error)
+                if Refusal::of(&error) == Some(Refusal::LockLost) && retries < LOST_LOCK_RETRIES_MAX =>
+            {
+                retries += 1
             }
-            Ok(_) => send().await,
-            Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
+            result => break result.inspect_err(|error| sold_out.learn(error))?,
         }
-    }
+    };
+    let timings = &mut purchase.timings;
+    timings.lock_wait_ms += hold.timings.lock_wait_ms;
+    timings.section_ms += hold.timings.section_ms;
+    (timings.read_at, timings.written_at) = (hold.timings.read_at, hold.timings.written_at);
+    timings.available_read = hold.timings.available_read;
+    Ok(done(Some(hold.amount)))
+}
 
-    async fn place_hold(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
-        let request = PlaceHold {
-            buyer: purchase.order.buyer.clone(),
-            items: purchase.order.items.clone(),
-            ttl_ms: Some(self.settings.hold_ttl),
-        };
-        let (upstream, mut retries) = (self.upstream(context), 0);
-        loop {
-            match upstream.place_hold(&purchase.id, &request, self.settings.lock_call_timeout).await {
-                Ok(hold) => {
-                    let timings = &mut purchase.timings;
-                    timings.lock_wait_ms += hold.timings.lock_wait_ms;
-                    timings.section_ms += hold.timings.section_ms;
-                    (timings.read_at, timings.written_at) = (hold.timings.read_at, hold.timings.written_at);
-                    timings.available_read = hold.timings.available_read;
-                    return done(Some(hold.amount));
-                }
-                // A retry acquires the lock again.
-                Err(error) if has_lost_lock(&error) && retries < LOST_LOCK_RETRIES_MAX => retries += 1,
-                Err(error) => {
-                    self.sold_out.learn(&error);
-                    return failed(State::PlacingHold, error);
-                }
-            }
+async fn authorize(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
+    let amount = purchase.saga.amount().expect("the price is known once the seats are held");
+    let request = AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
+    let send = || async { upstream.authorize(&purchase.id, &request).await.map(|_| done(None)) };
+    match checkout.faults.at(PAYMENT_REQUEST, upstream.context).scope(purchase.id.as_str()).hit().await {
+        // The healthy instances take turns, so the copy goes to another one.
+        Ok(Some(Effect::Duplicate)) => {
+            let (first, copy) = tokio::join!(send(), send());
+            first.or(copy)
         }
+        Ok(_) => send().await,
+        Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
     }
 }
 
-async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Result<Outcome, CallError> {
+async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
     let tickets = upstream.confirm_hold(&purchase.id).await?.tickets;
     // The price is missing if this driver took the purchase over, tried to release the hold, and
     // found it confirmed. Billing knows it.
@@ -105,62 +134,48 @@ async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Result<Outcome
     Ok(Outcome::Done { amount, tickets })
 }
 
-async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Result<RefundView, CallError> {
+async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Called {
     upstream.cancel_tickets(id).await?;
     // Without an amount all that is left is refunded. The id makes a retry the same refund.
     let refund_id = RefundId::parse(format!("cancel-{id}")).expect("a UUID and 7 characters are an id");
-    upstream.refund(id, &RefundPayment { id: refund_id, amount: None }).await
+    upstream.refund(id, &RefundPayment { id: refund_id, amount: None }).await.map(|_| done(None))
 }
 
 /// Returns the outcome of a step that has succeeded and made no tickets.
-fn done(amount: Option<Money>) -> Outcome {
+pub(crate) fn done(amount: Option<Money>) -> Outcome {
     Outcome::Done { amount, tickets: Vec::new() }
 }
 
-/// Returns what a failed call means for a step.
-fn failed(state: State, error: CallError) -> Outcome {
+/// Returns what a failed call means for the step.
+fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
-    match &error {
-        CallError::Unknown { .. } => Outcome::Unknown,
+    match (purchase.saga.state(), Refusal::of(&error)) {
+        (_, None) if matches!(error, CallError::Unknown { .. }) => Outcome::Unknown,
+        // The call was not executed.
+        (_, None) => Outcome::Busy(rejection(error)),
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
-        CallError::Refused { .. } if has_lost_lock(&error) => Outcome::Busy(Rejection::new(
+        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::new(
             "lock-unavailable",
             "the lock was lost during each try; no seats were held",
         )),
-        CallError::Refused { problem, .. } if is_expected_refusal(state, &problem.slug) => {
-            Outcome::Rejected(rejection(problem))
-        }
-        // After the authorization, an unexpected refusal (a 404 from a wrong URL) does not say whether an
-        // earlier try has succeeded. Undoing the purchase could then be wrong, so the step is repeated.
-        CallError::Refused { .. } => {
-            tracing::error!(%error, step = ?state, "a step was refused that cannot be refused");
+        // These are decisions of the service about this step, which the saga must follow.
+        (State::PlacingHold | State::Authorizing, Some(_))
+        | (State::ConfirmingHold, Some(Refusal::HoldEnded))
+        | (State::ReleasingHold, Some(Refusal::HoldConfirmed))
+        | (State::Capturing, Some(Refusal::PaymentVoided)) => Outcome::Rejected(rejection(error)),
+        // Any other one, such as a 404 from a wrong URL, does not say whether an earlier try has
+        // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
+        (step, Some(_)) => {
+            tracing::error!(%error, ?step, "a step was refused that cannot be refused");
+            purchase.saga.obstacle =
+                Some(format!("the shop cannot continue until its operator acts: {error}"));
             Outcome::Unknown
         }
-        // The call was not executed.
-        _ => Outcome::Busy(rejection(&Problem::from(error))),
     }
 }
 
-/// Whether this refusal is a decision of the service about this step, which the saga must follow.
-fn is_expected_refusal(state: State, slug: &str) -> bool {
-    match state {
-        State::PlacingHold | State::Authorizing => true,
-        State::ConfirmingHold => matches!(slug, "hold-expired" | "hold-closed" | "hold-not-found"),
-        State::ReleasingHold => slug == "hold-confirmed",
-        State::Capturing => slug == "payment-voided",
-        _ => false,
-    }
-}
-
-/// Whether inventory has lost its lock before it could write.
-fn has_lost_lock(error: &CallError) -> bool {
-    error.slug() == "stale-fencing-token"
-}
-
-fn rejection(problem: &Problem) -> Rejection {
-    Rejection {
-        slug: problem.slug.to_string(),
-        detail: problem.detail.clone().unwrap_or_default(),
-        members: problem.extensions.clone(),
-    }
+fn rejection(error: CallError) -> Rejection {
+    let problem = Problem::from(error);
+    let why = Rejection::new(&problem.slug, problem.detail.as_deref().unwrap_or_default());
+    Rejection { members: problem.extensions.clone(), ..why }
 }

@@ -55,6 +55,8 @@ impl From<CheckoutError> for Problem {
             CheckoutError::NotFound => Self::new(StatusCode::NOT_FOUND, "purchase-not-found").detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),
+            CheckoutError::Unknown(Some(error)) => service_db::problem_after_effect(&error),
+            CheckoutError::Unknown(None) => Self::busy("outcome-unknown", RETRY_AFTER).detail(detail),
         }
     }
 }

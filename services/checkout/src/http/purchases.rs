@@ -83,7 +83,8 @@ pub(super) async fn list(
     if !(1..=LIST_LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", "a limit is a whole number from 1 to 100"));
     }
-    let purchases = checkout.store.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::from)?;
+    let purchases =
+        checkout.store.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::Database)?;
     let purchases = purchases.iter().map(|purchase| purchase.view()).collect();
     Ok(Json(PurchaseList { purchases }))
 }
@@ -98,11 +99,11 @@ pub(super) async fn get(
     State(checkout): State<Checkout>,
     ApiPath(id): ApiPath<PurchaseId>,
 ) -> Result<Json<PurchaseView>, Problem> {
-    let purchase = checkout.store.get(&id).await.map_err(CheckoutError::from)?;
+    let purchase = checkout.store.get(&id).await.map_err(CheckoutError::Database)?;
     Ok(Json(purchase.ok_or(CheckoutError::NotFound)?.view()))
 }
 
-/// Cancel a purchase. Before the tickets exist it is undone; afterwards it is refunded in full, and its tickets are invalid.
+/// Cancel a purchase. Before the tickets exist it is undone; afterwards the rest of its charge is refunded, and its tickets are invalid.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "checkout",
     params(("id" = PurchaseId, Path, description = "The purchase")),
@@ -144,11 +145,11 @@ pub(super) async fn records(
     State(checkout): State<Checkout>,
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<CheckoutRecords>, Problem> {
-    Ok(Json(checkout.store.records(&event_id).await.map_err(CheckoutError::from)?))
+    Ok(Json(checkout.store.records(&event_id).await.map_err(CheckoutError::Database)?))
 }
 
 /// List the purchases that got seats, and their events, for the audit of the whole shop.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 pub(super) async fn audit_ids(State(checkout): State<Checkout>) -> Result<Json<StoredIds>, Problem> {
-    Ok(Json(checkout.store.stored_ids().await.map_err(CheckoutError::from)?))
+    Ok(Json(checkout.store.stored_ids().await.map_err(CheckoutError::Database)?))
 }

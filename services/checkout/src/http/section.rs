@@ -29,7 +29,7 @@ pub(super) async fn row(
 ) -> Result<Json<GuardedRow>, Problem> {
     let order = Order::new(request, &key);
     let (token, owner) =
-        fence::show(&checkout.store.db, &order.fence_name()).await.map_err(CheckoutError::from)?;
+        fence::show(&checkout.store.db, &order.fence_name()).await.map_err(CheckoutError::Database)?;
     let row = Row::Fence { owner: owner.as_deref().map(shorten_uuids), token };
     Ok(Json(GuardedRow { lock: order.lock_name(), row }))
 }

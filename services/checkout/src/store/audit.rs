@@ -197,7 +197,7 @@ impl Row {
         } else if !saga.tickets().iter().all(was_bought) {
             Some("has a ticket that it has not bought")
         } else if status == PurchaseStatus::Pending {
-            // A driver that gives up saves only the saga.
+            // Before version 0.6, a driver that gave up saved only the saga.
             None
         } else if self.reason.as_ref() != saga.rejection().map(|why| &why.slug) {
             Some("has one reason in its row, and another in its saga")
@@ -217,11 +217,13 @@ impl Row {
     fn fits_answer(&self) -> bool {
         let Purchase { id, order, terms, saga, answer_status, answer_body, .. } = &self.purchase;
         let body = answer_body.as_deref().unwrap_or_default();
-        if self.status == PurchaseStatus::Rejected {
+        let is_refusal = self.status != PurchaseStatus::Completed && *answer_status != Some(SOLD);
+        if self.status == PurchaseStatus::Rejected || is_refusal {
             return serde_json::from_str(body).is_ok_and(|refusal: Refusal| {
                 // A reason that buyers do not know is answered as `purchase-refused`.
                 let slug = refusal.r#type.strip_prefix("/problems/");
-                (slug == self.reason.as_deref() || slug == Some("purchase-refused"))
+                let reason = self.reason.as_deref().filter(|_| self.status == PurchaseStatus::Rejected);
+                (slug == reason.or(Some("purchase-cancelled")) || slug == Some("purchase-refused"))
                     && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
             });
         }

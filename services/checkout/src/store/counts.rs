@@ -4,13 +4,14 @@ use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_snapshot};
 use sqlx::QueryBuilder;
 use ticketing_types::PaymentId;
+use ticketing_types::checkout::NEEDS_DECISION;
 use ticketing_types::counts::{ChargeTerms, PendingCounts};
 
 use super::Store;
 
 /// The first condition is that of the index `purchase_unfinished`, so finished purchases are not read.
 const PENDING: &str = "
-    select count(*), min(coalesce(changed_at, created_at)) from purchase
+    select count(*), min(coalesce(changed_at, created_at)), count(*) filter (where reason = $1) from purchase
     where (status = 'pending' or cancel_requested) and status = 'pending'";
 
 /// One row for each key with several purchases. The groups need only the index `purchase_by_key`.
@@ -24,10 +25,10 @@ const TERMS: &str =
 
 impl Store {
     pub(crate) async fn count_pending(&self) -> sqlx::Result<PendingCounts> {
-        let (purchases, oldest_progress): (i64, Option<DateTime<Utc>>) =
-            with_reader!(self.db, c => sqlx::query_as(PENDING).fetch_one(c).await)?;
+        let (purchases, oldest_progress, need_decision): (i64, Option<DateTime<Utc>>, i64) =
+            with_reader!(self.db, c => sqlx::query_as(PENDING).bind(NEEDS_DECISION).fetch_one(c).await)?;
         let stalled_seconds = oldest_progress.map_or(0, |at| (Utc::now() - at).num_seconds().max(0));
-        Ok(PendingCounts { purchases, stalled_seconds })
+        Ok(PendingCounts { purchases, stalled_seconds, need_decision })
     }
 
     /// Returns the ids of the purchases that have the same buyer and key as another one.

@@ -1,17 +1,11 @@
 //! The statements that continue, cancel and list purchases.
 
-use std::time::Duration;
-
 use service_db::{Engine, with_reader, with_writer};
-use service_kit::{Attempts, pause_after};
-use sqlx::{AssertSqlSafe, types::Json};
+use sqlx::AssertSqlSafe;
 use ticketing_types::{Buyer, PurchaseId};
 
-use super::Store;
+use super::{PAUSE_MAX, Store};
 use crate::domain::purchase::{Purchase, now};
-
-/// The longest time for which an unfinished purchase is left alone.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 macro_rules! claim {
     ($set:literal, $condition:literal) => {
@@ -113,33 +107,10 @@ impl Store {
         })
     }
 
-    /// Ends the claim of an unfinished purchase, and saves how far it has come. Each time, the pause before the next claim
-    /// doubles, so that purchases which cannot progress do not delay others. Retries while the database is down. The claim ends
-    /// after `silence_max` at the latest.
-    pub async fn give_up(&self, purchase: &Purchase) {
-        const SQL: &str = "update purchase set claimed_by = null, claimed_until = $3, saga = coalesce($4, saga) \
-            where purchase_id = $1 and claim_no = $2 and (status = 'pending' or cancel_requested)";
-        let claims = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
-        let pause = pause_after(claims, self.driving.claim_ttl / 5, PAUSE_MAX);
-        // An end is only saved together with its answer.
-        let unfinished = (!purchase.saga.is_over()).then_some(Json(&purchase.saga));
-        let mut attempts = Attempts::within(self.driving.silence_max);
-        loop {
-            let ended = with_writer!(self.db, c => sqlx::query(SQL)
-                .bind(&purchase.id)
-                .bind(purchase.claim_no)
-                .bind(now() + pause)
-                .bind(unfinished.as_ref())
-                .execute(c)
-                .await
-                .map(|_| ())
-            );
-            let Err(error) = ended else { return };
-            if !attempts.again().await {
-                tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
-                return;
-            }
-        }
+    /// Notes that a buyer gets the id of this purchase, so it must not be deleted. `false` if it is gone.
+    pub(crate) async fn announce(&self, id: &PurchaseId) -> sqlx::Result<bool> {
+        const SQL: &str = "update purchase set is_announced = true where purchase_id = $1";
+        with_writer!(self.db, c => sqlx::query(SQL).bind(id).execute(c).await.map(|done| done.rows_affected() == 1))
     }
 
     /// Returns the newest purchases, of one buyer or of all.

@@ -10,10 +10,9 @@ use ticketing_types::{CallContext, PaymentKey};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use crate::domain::Checkout;
-use crate::domain::driver::Save;
+use crate::domain::driver::Driver;
 use crate::domain::purchase::Purchase;
-use crate::domain::saga::Outcome;
+use crate::domain::{Checkout, steps};
 
 /// Purchases that wait. Beyond that, each request captures its own.
 pub const QUEUE_MAX: usize = 1000;
@@ -56,44 +55,31 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         // One call has one `Payment-Key` header.
         for &payment_key in PaymentKey::ALL {
             let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
-            checkout.capture(payment_key, these).await;
+            capture(&checkout, payment_key, these).await;
         }
     }
 }
 
-impl Checkout {
-    /// Captures the money of these purchases with one call, and saves those that are completed by it.
-    async fn capture(&self, payment_key: PaymentKey, mut purchases: Vec<Purchase>) {
-        if purchases.is_empty() {
-            return;
-        }
-        let context = CallContext { payment_key: Some(payment_key), ..CallContext::default() };
-        let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
-        let captured = self.upstream(&context).capture_all(payment_ids).await;
-        let captured = captured.map(|answer| answer.payment_ids).unwrap_or_else(|error| {
-            tracing::warn!(%error, "payments are captured one by one");
-            Vec::new()
-        });
-        for purchase in &mut purchases {
-            if captured.contains(&purchase.id.payment()) {
-                purchase.saga.record(Outcome::Done { amount: None, tickets: Vec::new() });
-            }
-        }
-        join_all(purchases.iter_mut().map(|purchase| self.save_or_give_up(purchase))).await;
+/// Captures the money of these purchases with one call. Leaves the others to the recovery worker.
+async fn capture(checkout: &Checkout, payment_key: PaymentKey, purchases: Vec<Purchase>) {
+    if purchases.is_empty() {
+        return;
     }
-
-    /// Saves a purchase whose money is captured. Leaves any other one to the recovery worker.
-    async fn save_or_give_up(&self, purchase: &mut Purchase) {
-        if purchase.saga.is_over() {
-            match self.save_progress(purchase).await {
-                Ok(Save::Written) => return,
-                Ok(Save::TakenOver) => {}
-                Err(error) => {
-                    tracing::warn!(purchase.id = %purchase.id, %error, "a captured purchase cannot be saved");
-                }
-            }
+    let context = &CallContext { payment_key: Some(payment_key), ..CallContext::default() };
+    let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
+    let captured = steps::upstream(checkout, context).capture_all(payment_ids).await;
+    let captured = &captured.map(|answer| answer.payment_ids).unwrap_or_else(|error| {
+        tracing::warn!(%error, "payments are captured one by one");
+        Vec::new()
+    });
+    join_all(purchases.into_iter().map(|purchase| async move {
+        let mut driver = Driver::new(checkout, purchase, CallContext::default(), Instant::now().into());
+        if captured.contains(&driver.purchase.id.payment()) {
+            driver.purchase.saga.record(steps::done(None));
+            driver.run().await
+        } else {
+            driver.give_up().await
         }
-        // This changes nothing if another driver has taken the purchase over.
-        self.store.give_up(purchase).await;
-    }
+    }))
+    .await;
 }

@@ -13,7 +13,8 @@ use rand::seq::SliceRandom as _;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::domain::Checkout;
+use crate::domain::driver::Driver;
+use crate::domain::{Checkout, handover};
 
 /// Purchases that one look reads.
 const LOOK_LIMIT: u32 = 256;
@@ -72,11 +73,12 @@ impl Recovery {
             if self.drives.len() >= self.parallel {
                 self.drives.join_next().await;
             }
-            let Some(mut purchase) = self.checkout.store.claim(&id).await? else { continue };
+            let Some(purchase) = self.checkout.store.claim(&id).await? else { continue };
             tracing::info!(purchase.id = %id, step = ?purchase.saga.state(), "continues an unfinished purchase");
             let checkout = self.checkout.clone();
             self.drives.spawn(async move {
-                checkout.drive_purchase(&mut purchase, CallContext::default(), Instant::now()).await;
+                let mut driver = Driver::new(&checkout, purchase, CallContext::default(), Instant::now());
+                handover::drive(&mut driver).await;
             });
             continued += 1;
         }

@@ -35,7 +35,7 @@ async fn abandon(store: &Store, db: &TestDb, world: &World, key: &str, steps: us
     let (checkout, context) = (instance(db, world).await, purchase.terms.apply(CallContext::default()));
     assert!(store.insert(&purchase).await.unwrap(), "the key is free");
     for _ in 0..steps {
-        let outcome = checkout.call(&mut purchase, &context).await;
+        let outcome = checkout::domain::steps::call(&checkout, &mut purchase, &context).await;
         purchase.saga.record(outcome);
     }
     purchase

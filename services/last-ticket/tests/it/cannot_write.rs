@@ -147,7 +147,7 @@ async fn without_its_database_files_the_shop_sells_nothing_and_says_why() {
     files.filter(|path| path.is_file()).for_each(|file| std::fs::remove_file(file).unwrap());
 
     all_answer(&door, 503).await;
-    buy(&door, &event, "after", "raft").await.problem(503, "database-busy");
+    buy(&door, &event, "after", "raft").await.problem(503, "outcome-unknown");
     let checks = send(door.request_on(ports.checkout[0], Method::GET, "/readyz")).await.body;
     assert!(checks["checks"]["database"]["detail"].as_str().unwrap().contains("was deleted"), "{checks}");
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::PaymentStatus;
-use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
+use ticketing_types::checkout::{NEEDS_DECISION, PurchaseRecord, PurchaseStatus};
 use ticketing_types::inventory::{HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
@@ -178,7 +178,9 @@ fn nothing_unfinished(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "inventory", "billing"]);
     let mut young = 0;
     for purchase in view.pending() {
-        if view.now > view.deadline(purchase) {
+        if purchase.reason.as_deref() == Some(NEEDS_DECISION) {
+            findings.wrong(format!("{} needs the decision of a person: its `detail` says why", purchase.id));
+        } else if view.now > view.deadline(purchase) {
             let since = (view.now - purchase.updated_at).num_seconds();
             findings.wrong(format!("{} is pending, without progress for {since} s", purchase.id));
         } else {

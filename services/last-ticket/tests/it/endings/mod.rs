@@ -2,11 +2,16 @@
 //!
 //! | file | what it tests |
 //! |---|---|
+//! | [`answers`] | the answers when one write or call fails, in the shop of [`rig`] |
+//! | [`decisions`] | a purchase that cannot end without a person |
 //! | [`product`] | each fault point with each test card and each mishap |
 //! | [`restarts`] | a restart with other flags, with another clock, or with the data of an earlier release |
 
+mod answers;
+mod decisions;
 mod product;
 mod restarts;
+mod rig;
 
 use std::time::Duration;
 
@@ -18,6 +23,12 @@ use crate::support::door::{Door, Reply, assert_kept, cart, try_send};
 
 /// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
+
+/// Whether this answer promises that its request has had no effect.
+fn says_nothing_was_done(reply: &Reply) -> bool {
+    let is_unknown = reply.slug().ends_with("-unknown") || reply.body["outcome"] == "unknown";
+    reply.status == 503 && reply.header("retry-after").is_some() && !is_unknown
+}
 
 /// The purchase of the only seat of an event. Its buyer, its key and its event have the same name.
 struct Purchase {

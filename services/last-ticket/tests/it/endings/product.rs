@@ -163,8 +163,7 @@ async fn all_cards_end_after_a_kill(programs: &mut Programs, point: &str) {
     join_all(purchases.iter().map(|purchase| assert_ends(door, purchase, false))).await;
 }
 
-/// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in time is deleted,
-/// with the short budget of this test also after its buyer got the answer "in progress".
+/// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in time is deleted.
 async fn keep_buying(door: Door, buyer: String, request: RequestBuilder) {
     loop {
         if door.purchase_of(&buyer).await.is_none() {

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ENDS_WITHIN, Purchase};
 use crate::releases::{Release, data::stored_shop};
-use crate::support::door::{Door, cart, send, try_send};
+use crate::support::door::{Door, Reply, cart, send, try_send};
 use crate::support::{free_ports, program};
 
 /// The start after a kill then waits one or two seconds for what was open, and not five. Not for the first start: on a busy
@@ -138,6 +138,20 @@ testkit::for_each_engine! {
         ] {
             assert_eq!(Purchase { name: name.to_owned(), card }.end(&door).await["status"], status);
         }
+        shop.stop().await.unwrap();
+    }
+
+    async fn the_purchases_that_66f674d_has_left_stuck_end_after_the_upgrade(db: TestDb) {
+        let (_dir, config) = stored_shop(Release("66f674d/stuck"), &db).await;
+        let door = Door::at(&config.ports);
+        let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
+        let refunded = Purchase { name: "refunded-at-gateway".to_owned(), card: "card_ok" };
+        assert_eq!(refunded.end(&door).await["status"], "cancelled");
+
+        let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
+        let has_answer = async || Some(send(unanswered.request(&door)).await).filter(Reply::replayed);
+        eventually(ENDS_WITHIN, "an answer", has_answer).await.problem(409, "purchase-cancelled");
+        door.assert_shop_passes().await;
         shop.stop().await.unwrap();
     }
 }
