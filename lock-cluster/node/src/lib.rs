@@ -39,6 +39,7 @@
 pub mod cli;
 pub mod config;
 pub mod faults;
+mod folder;
 mod hosted;
 mod http;
 pub mod node;

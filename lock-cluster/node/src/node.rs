@@ -25,13 +25,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Addresses, Member, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
+use crate::folder::Folder;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
 use crate::raft::peer::{Founding, Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
 use crate::raft::snapshot::SnapshotDir;
-use crate::raft::{
-    AddressBook, Consensus, Folder, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes,
-};
+use crate::raft::{AddressBook, Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 use crate::service::LockService;

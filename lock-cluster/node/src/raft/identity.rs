@@ -70,13 +70,13 @@ pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-it
 pub(crate) const OLDER_COPY: &str = "an older copy: it lacks votes or log entries that this member has \
                                      acknowledged, as after the restore of a disk or a virtual machine";
 
-pub(super) const FILE: &str = "identity";
+pub(crate) const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
 const FORMAT: &str = "lock-node 4";
 /// The format of version 0.1, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
-pub(super) const LOG: &str = "log";
+pub(crate) const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";
 const OLDER_COPY_MARK: &str = "older copy";
 

@@ -12,9 +12,8 @@
 //! | settings | `settings` |
 //! | the times of heartbeats and elections | `timers` |
 //!
-//! `consensus` is the handle that the service uses, and `start` makes it.
-//! `membership` and `promotion` change the members. `members`,
-//! `identity` and `folder` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
+//! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change the members.
+//! `members` and `identity` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
 //! `hand_over` finds a successor for a leader that stops.
 
 mod addresses;
@@ -22,9 +21,8 @@ mod commit_hold;
 mod consensus;
 #[cfg(test)]
 pub(crate) mod flush_tests;
-mod folder;
 mod hand_over;
-mod identity;
+pub(crate) mod identity;
 mod ids;
 #[cfg(test)]
 mod joining_tests;
@@ -46,7 +44,6 @@ pub(crate) use addresses::AddressBook;
 pub use commit_hold::{COMMIT_HELD, CommitHold};
 pub(crate) use consensus::nodes;
 pub use consensus::{Consensus, Pending};
-pub(crate) use folder::Folder;
 pub(crate) use identity::{Identity, LOST_DATA_HELP};
 pub use ids::{ClusterId, DiskId};
 pub use peer::pace;

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::identity::{FILE, LOG};
+use crate::raft::identity::{FILE, LOG};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// The log keeps this file open, so no other file can get its inode.
