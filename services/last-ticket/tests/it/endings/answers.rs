@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
+use std::time::Instant;
 
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
@@ -12,13 +13,15 @@ use testkit::{LockCluster, TestDb, eventually};
 use ticketing_types::EventId;
 use ticketing_types::billing::Card;
 
-use super::rig::{Mishap, Point, Rig};
+use super::rig::{BUDGET, Mishap, Point, Rig};
 use super::{ENDS_WITHIN, Purchase, says_nothing_was_done};
 use crate::support::door::{Door, Reply, send};
 
 const PRICE: i64 = 4900;
 /// Shops that run at the same time. Most cases wait for a claim to run out.
-const RIGS: usize = if thorough::enabled!() { 14 } else { 5 };
+const RIGS: usize = if thorough::enabled!() { 10 } else { 5 };
+/// The shops of both engines together would overload a small machine.
+static ONE_ENGINE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[derive(Debug, Clone, Copy)]
 enum Story {
@@ -50,6 +53,7 @@ async fn each_answer_is_true_whichever_write_fails_on_postgres() {
 }
 
 async fn fail_each_in_turn(dbs: Vec<TestDb>, is_wanted: fn(&Case) -> bool) {
+    let _turn = ONE_ENGINE.lock().await;
     let locks = LockCluster::start(1).await;
     let rigs = join_all(dbs.into_iter().map(|db| Rig::start(db, locks.urls()))).await;
     let purchases = Card::ALL.iter().map(|card| Story::Buy(card.name()));
@@ -119,7 +123,7 @@ async fn play(rig: &Rig, name: &str, (story, fault): &Case) -> Vec<Point> {
     let door = &rig.door;
     let card = if let Story::Buy(card) = story { card } else { "card_ok" };
     let purchase = Purchase::prepare(door, name, card).await;
-    let mut buyer = Buyer { door, purchase: &purchase, addresses: Vec::new() };
+    let mut buyer = Buyer { door, purchase: &purchase, addresses: Vec::new(), has_late_try: false };
     if let Story::Buy(_) = story {
         rig.begin(fault.clone());
     }
@@ -146,7 +150,7 @@ async fn play(rig: &Rig, name: &str, (story, fault): &Case) -> Vec<Point> {
     );
     assert_eq!(ended["id"], answer.id(), "{name}");
     assert_eq!(answer.body["tickets"][0]["id"], ended["tickets"][0]["id"], "{name}");
-    assert_eq!(send(purchase.request(door)).await.text, answer.text, "{name}: a retry gets the same answer");
+    assert_eq!(buyer.buy().await.text, answer.text, "{name}: a retry gets the same answer");
     for address in buyer.addresses {
         assert_eq!(door.get(&address).await.body["id"], ended["id"], "{name}: {address} was handed out");
     }
@@ -168,6 +172,8 @@ struct Buyer<'a> {
     purchase: &'a Purchase,
     /// Those that it has got so far.
     addresses: Vec<String>,
+    /// Whether a try has ended because its time was over. It may still run, and buy at any moment.
+    has_late_try: bool,
 }
 
 impl Buyer<'_> {
@@ -176,7 +182,7 @@ impl Buyer<'_> {
         let (door, name) = (self.door, &self.purchase.name);
         loop {
             let reply = self.send(self.purchase.request(door)).await;
-            if says_nothing_was_done(&reply) {
+            if says_nothing_was_done(&reply) && !self.has_late_try {
                 let audit = door.shop.audit(&EventId::parse(name).unwrap()).await.unwrap();
                 let found = (door.purchase_of(name).await, audit.available, audit.charged);
                 assert_eq!(found, (None, 1, 0), "{name}: {}", reply.text);
@@ -219,11 +225,13 @@ impl Buyer<'_> {
 
     /// Sends a request, and keeps the address in its answer.
     async fn send(&mut self, request: RequestBuilder) -> Reply {
-        let mut reply = send(request.try_clone().unwrap()).await;
+        let (began, mut reply) = (Instant::now(), send(request.try_clone().unwrap()).await);
         // That is the test's own answer, and not one of the shop.
         while reply.slug() == "checkout-relay-busy" {
             reply = send(request.try_clone().unwrap()).await;
         }
+        self.has_late_try |=
+            reply.status >= 500 && !says_nothing_was_done(&reply) && began.elapsed() >= BUDGET;
         self.addresses.extend(reply.header("location").map(str::to_owned));
         self.addresses.extend(reply.body["purchase_id"].as_str().map(|id| format!("/v1/purchases/{id}")));
         reply

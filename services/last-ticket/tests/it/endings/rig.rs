@@ -23,7 +23,7 @@ use crate::support::door::{Door, on, try_send};
 use crate::support::free_ports;
 
 /// How long a request waits for its purchase before the answer is 202.
-const BUDGET: Duration = Duration::from_millis(1_000);
+pub(super) const BUDGET: Duration = Duration::from_millis(1_000);
 /// The workers that write at intervals, whether or not there is a purchase.
 const PERIODIC: [&str; 3] = ["renew", "shorten", "expire"];
 
@@ -237,7 +237,11 @@ impl Relay {
         let request =
             self.http.request(head.method, format!("{}{}", on(self.port), head.uri)).headers(head.headers);
         let reply = try_send(request.body(axum::body::to_bytes(body, usize::MAX).await.ok()?)).await?;
-        if self.name == "billing" && super::says_nothing_was_done(&reply) {
+        // A request that has not got its lock may have waited for an earlier try, which has then moved money.
+        if self.name == "billing"
+            && super::says_nothing_was_done(&reply)
+            && !reply.slug().starts_with("lock-")
+        {
             self.check_that_no_money_has_moved(head.uri.path(), &reply.text).await;
         }
         Some((StatusCode::from_u16(reply.status).ok()?, reply.headers, reply.text).into_response())
