@@ -220,6 +220,7 @@ Object.assign(SPANISH, {
   "transaction: read committed": "transaction: read committed",
   "serializable: a strict transaction": "serializable: transacción estricta",
   "redis: a key that expires": "redis: una clave que caduca",
+  "redis-checked: key and version": "redis-checked: clave y versión",
   "etcd: a lock with a lease": "etcd: bloqueo con plazo",
   "consul: a key with a session": "consul: clave con sesión",
   // errors
