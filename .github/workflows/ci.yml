@@ -18,7 +18,7 @@ env:
   RUSTUP_TOOLCHAIN: "1.95" # a newer clippy may have new warnings, and the checks deny warnings
 
 jobs:
-  # Together, these jobs run each stage of .ci/run except `browsers`, which needs both Debian and conda.
+  # Together, these jobs run each stage of .ci/run except `browsers` and `recipes`, which need both Debian and conda.
   # GitHub sets CI, so the script installs the programs that they need, and fails if one is missing.
   check:
     name: .ci/run ${{ matrix.stages }}
