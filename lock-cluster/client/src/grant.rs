@@ -18,7 +18,7 @@ use crate::session::{KeepAlivePause, Session};
 use crate::shared::Shared;
 use crate::transport::Answered;
 
-/// When a release also asks the next node. Short, because the next client is waiting for it.
+/// When a release also asks the next member. Short, because the next client is waiting for it.
 const RELEASE_MAX: Duration = Duration::from_millis(1_500);
 /// The pause before a release that the cluster had no room for is repeated.
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
@@ -78,7 +78,27 @@ async fn release(client: Arc<Shared>, session: Arc<Session>, id: AcquireId) -> R
 
 /// Locks that are held: all names of one acquire, under one fencing token.
 ///
-/// Dropping it releases the locks in the background; [`Grant::release`] also waits until that is done.
+/// Dropping it releases the locks in the background; [`Grant::release`] also waits until that is done. So keep it in
+/// a variable while you work. The compiler warns about a grant that is dropped at once:
+///
+/// ```compile_fail
+/// #![deny(unused_must_use)]
+/// # use std::time::Duration;
+/// # async fn example(locks: lock_client::LockClient) -> Result<(), lock_client::LockError> {
+/// locks.acquire(&["report".to_owned()], Duration::from_secs(5)).await?;
+/// # Ok(()) }
+/// ```
+///
+/// This holds the lock until the end of the block. `let _ =` would release it at once, without a warning:
+///
+/// ```no_run
+/// #![deny(unused_must_use)]
+/// # use std::time::Duration;
+/// # async fn example(locks: lock_client::LockClient) -> Result<(), lock_client::LockError> {
+/// let _grant = locks.acquire(&["report".to_owned()], Duration::from_secs(5)).await?;
+/// # Ok(()) }
+/// ```
+#[must_use = "dropping a grant releases its locks at once; keep it with `let grant = ...` until the work is done"]
 pub struct Grant {
     attempt: Attempt,
     fencing_token: u64,

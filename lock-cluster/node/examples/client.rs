@@ -47,8 +47,9 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
 /// that was read. For the seats of an event (docs/how-it-works.md explains it):
 ///
 /// ```sql
-/// update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
-/// where event_id = $event_id and fencing_token <= $token and version = $version_read
+/// update event set available = available - $quantity, version = version + 1, fencing_token = $token
+/// where event_id = $event_id and $quantity between 1 and available
+///   and fencing_token <= $token and version = $version_read
 /// ```
 async fn work(fencing_token: u64) {
     println!("working, with fencing token {fencing_token}");

@@ -108,7 +108,7 @@ async fn next_waits(bench: &Bench, seconds: u64) -> anyhow::Result<Duration> {
     let grant = killed.acquire(&name, WAIT).await?;
     let _silence = grant.pause_keep_alive();
     let begun = Instant::now();
-    client(bench, "next", TTL).await?.acquire(&name, Duration::from_secs(30)).await?;
+    let _grant = client(bench, "next", TTL).await?.acquire(&name, Duration::from_secs(30)).await?;
     Ok(begun.elapsed())
 }
 

@@ -121,5 +121,5 @@ async fn a_session_that_opens_too_late_for_its_callers_serves_the_next_one() {
 #[tokio::test(start_paused = true)]
 async fn an_acquire_without_a_wait_has_time_for_the_answers_of_a_far_cluster() {
     let (transport, _) = far_leader(3 * SECOND / 2, 3 * SECOND / 2);
-    client(transport).acquire(&["gate".to_owned()], Duration::ZERO).await.unwrap();
+    drop(client(transport).acquire(&["gate".to_owned()], Duration::ZERO).await.unwrap());
 }

@@ -81,7 +81,7 @@ async fn a_paused_holder_hears_of_the_loss_before_anybody_else_is_granted() {
     drop(pause);
     // A lost session is replaced by the next acquire.
     next.release().await.expect("released");
-    client.acquire(&gate(), SOON).await.expect("a new session holds it");
+    drop(client.acquire(&gate(), SOON).await.expect("a new session holds it"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
