@@ -22,9 +22,9 @@ use crate::GuardError;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The pause between two checks while a start or a request waits for the result.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// How long one lock node may take to name its cluster: a new connection and a request on the slowest network.
+/// How long one member may take to name its cluster: a new connection and a request on the slowest network.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// When the next lock node is asked, too.
+/// When the next member is asked, too.
 const NEXT_NODE_AFTER: Duration = Duration::from_secs(1);
 /// Long enough for the other instances to notice a new cluster, and for the database to notice that a process has ended.
 pub(crate) const ADMITTED_WITHIN: Duration = Duration::from_secs(4);
@@ -113,10 +113,10 @@ impl Admission {
 
 struct Checker {
     http: reqwest::Client,
-    /// The node that has answered last is the first.
+    /// The member that has answered last is the first.
     urls: Vec<String>,
     token: Option<String>,
-    /// The last 32 bits of the cluster's id, which are random. They remain while no node answers.
+    /// The last 32 bits of the cluster's id, which are random. They remain while no member answers.
     cluster: Option<i32>,
     shop: Option<ShopRun>,
     agreement: Agreement,
@@ -159,7 +159,8 @@ impl Checker {
             return Ok(Verdict::Refused(OTHER_SHOP));
         }
         self.cluster = self.ask_nodes().await.or(self.cluster);
-        let cluster = self.cluster.context("no lock node names its cluster at /v1/cluster")?;
+        let cluster =
+            self.cluster.context("no member of the lock cluster names its cluster at /v1/cluster")?;
         Ok(match self.agreement.propose("lock-cluster", cluster).await? {
             Proposal::Accepted => Verdict::Admitted,
             Proposal::Refused => Verdict::Refused(OTHER_CLUSTER),

@@ -68,7 +68,7 @@ pub struct PassingArgs {
 /// How checkout and billing reach the lock cluster. They also work without one.
 #[derive(Debug, Clone, clap::Args)]
 #[command(mut_arg("lock_urls", |arg| arg.default_value(None::<&str>).help(
-    "Client URLs of the lock nodes, comma-separated [default: none; the charge strategy is then `unique`]"
+    "Client URLs of the lock cluster's members, comma-separated [default: none; the charge strategy is then `unique`]"
 )))]
 pub struct ChargeArgs {
     /// How to reach the lock cluster.

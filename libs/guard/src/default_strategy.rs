@@ -46,7 +46,10 @@ impl GuardArgs {
     /// # Errors
     /// A URL is not valid.
     pub fn server_probe(&self, instance: &str) -> anyhow::Result<Option<ServerProbe>> {
-        if !matches!(self.strategy, Strategy::Redis | Strategy::Etcd | Strategy::Consul) {
+        if !matches!(
+            self.strategy,
+            Strategy::Redis | Strategy::RedisChecked | Strategy::Etcd | Strategy::Consul
+        ) {
             return Ok(None);
         }
         // The prefix of the real locks, because a server may allow no other. The number separates instances of one name.
@@ -81,7 +84,7 @@ fn server_of(strategy: Strategy) -> (&'static str, &'static str) {
         Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
             ("a PostgreSQL server", "--database-url")
         }
-        Strategy::Redis => ("a Redis server", "--redis-url"),
+        Strategy::Redis | Strategy::RedisChecked => ("a Redis server", "--redis-url"),
         Strategy::Etcd => ("an etcd cluster", "--etcd-urls"),
         Strategy::Consul => ("a Consul agent", "--consul-url"),
         _ => ("a lock cluster", "--lock-urls"),

@@ -168,6 +168,14 @@ impl Held {
         }
     }
 
+    /// Makes the request look like a paused process. A keep-alive continues when the result is dropped.
+    pub(crate) fn pause(&self) -> Option<Box<dyn Send>> {
+        if let Self::Transaction(transaction) = self {
+            transaction.pause();
+        }
+        self.turn().map(Turn::pause)
+    }
+
     pub(crate) fn fencing_token(&self) -> Option<u64> {
         self.turn()?.lock.fencing_token()
     }

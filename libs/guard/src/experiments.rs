@@ -9,15 +9,14 @@ use ticketing_types::stepping::{Report, Step};
 
 use crate::Entry;
 use crate::entry::Held;
-use crate::passing::Turn;
 
 impl Entry {
     /// Passes the fault point between the section's read and its write. `pause` also stops the
     /// keep-alive of the lock.
     pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
         self.before_write();
-        let (mut paused, turn) = (None, self.held.turn());
-        point.on_pause(|| paused = turn.map(Turn::pause)).hit().await?;
+        let (mut paused, held) = (None, &self.held);
+        point.on_pause(|| paused = held.pause()).hit().await?;
         drop(paused);
         Ok(())
     }
@@ -31,9 +30,9 @@ impl Entry {
     pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
         if let Some(request) = &context.fault.controlled {
             let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
-            let turn = self.held.turn();
+            let held = &self.held;
             // Boxed, so that the future of an ordinary request does not grow.
-            Box::pin(request.wait_at(step.breakpoint(), report, || turn.map(Turn::pause))).await;
+            Box::pin(request.wait_at(step.breakpoint(), report, || held.pause())).await;
             if let Held::Transaction(transaction) = &mut self.held {
                 transaction.after_breakpoint();
             }
@@ -43,6 +42,6 @@ impl Entry {
     /// Stops the keep-alive of the lock until the result is dropped. To the lock service this looks
     /// like a process that is paused.
     pub fn pause_keep_alive(&self) -> Option<Box<dyn Send>> {
-        self.held.turn().map(Turn::pause)
+        self.held.pause()
     }
 }

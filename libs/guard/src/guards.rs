@@ -21,7 +21,7 @@ use tracing::{Instrument as _, Span};
 use crate::cost::Costs;
 use crate::entry::Held;
 use crate::passing::Turns;
-use crate::queue::Mutexes;
+use crate::queue::{Mutexes, Queues};
 use crate::strategy::raft::Cluster;
 use crate::strategy::raft_global;
 use crate::strategy::transaction::SectionTransaction;
@@ -47,6 +47,8 @@ pub struct Guards {
     pass_on: Duration,
     /// The database of the strategies that run in a transaction.
     db: Option<Db>,
+    /// The queues in front of the locks of that database.
+    db_queues: Arc<Queues<()>>,
     /// The locks of the strategy `process`.
     mutexes: Arc<Mutexes>,
     /// The metrics of the locks.
@@ -128,7 +130,7 @@ impl Guards {
             Strategy::Raft | Strategy::RaftUnfenced | Strategy::RaftEarly | Strategy::RaftGlobal => {
                 self.raft.is_some()
             }
-            Strategy::Redis => self.redis.is_some(),
+            Strategy::Redis | Strategy::RedisChecked => self.redis.is_some(),
             Strategy::Etcd => self.etcd.is_some(),
             Strategy::Consul => self.consul.is_some(),
             Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
@@ -161,12 +163,15 @@ impl Guards {
                 lock_at(&self.raft, "--lock-urls", names, wait).await
             }
             Strategy::RaftGlobal => lock_at(&self.raft, "--lock-urls", &raft_global::names(), wait).await,
-            Strategy::Redis => lock_at(&self.redis, "--redis-url", names, wait).await,
+            Strategy::Redis | Strategy::RedisChecked => {
+                lock_at(&self.redis, "--redis-url", names, wait).await
+            }
             Strategy::Etcd => lock_at(&self.etcd, "--etcd-urls", names, wait).await,
             Strategy::Consul => lock_at(&self.consul, "--consul-url", names, wait).await,
             Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
+                let (db, queues) = (self.db.as_ref(), &self.db_queues);
                 // Boxed: this future is large, and would be copied with each request of every strategy.
-                let begin = Box::pin(SectionTransaction::begin(self.db.as_ref(), strategy, names, wait));
+                let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, names, wait));
                 Ok(Held::Transaction(Box::new(begin.await?)))
             }
         }

@@ -18,6 +18,7 @@
 //! | `serializable` | nothing | `Plain` | always: PostgreSQL refuses an outdated write, and the section begins again |
 //! | `etcd`, `consul` | a lock service | `CompareVersion` | always |
 //! | `redis` | a key that expires | `Plain` | unless a holder is paused for longer than the key lives |
+//! | `redis-checked` | the same key | `CompareVersion` | always, also if Redis loses the key |
 //!
 //! Requests with different strategies may write to the same row. Those that are always right are also right together: every
 //! write changes the row's version, and a write that was computed from an old version is refused.

@@ -101,6 +101,8 @@ names!(
         Transaction = "transaction",
         /// The same transaction at the level serializable; if PostgreSQL refuses it, it begins again.
         Serializable = "serializable",
+        /// The key in Redis; each write also checks the version.
+        RedisChecked = "redis-checked",
     }
 );
 
@@ -124,7 +126,8 @@ impl Strategy {
             | Self::Advisory
             | Self::Etcd
             | Self::Consul
-            | Self::Serializable => true,
+            | Self::Serializable
+            | Self::RedisChecked => true,
         }
     }
 
@@ -161,6 +164,7 @@ impl Strategy {
             Self::Consul => "a key with a session",
             Self::Transaction => "read committed",
             Self::Serializable => "a strict transaction",
+            Self::RedisChecked => "key and version",
         }
     }
 

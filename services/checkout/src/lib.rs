@@ -103,7 +103,9 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     checkout.sold = sold;
     let mut http = HttpService::new("checkout", &config.service.instance);
     let strategy = config.strategy;
-    if strategy.needs_postgres() || matches!(strategy, Strategy::Redis | Strategy::Etcd | Strategy::Consul) {
+    if strategy.needs_postgres()
+        || matches!(strategy, Strategy::Redis | Strategy::RedisChecked | Strategy::Etcd | Strategy::Consul)
+    {
         http = http.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
             is_offered(inventory, strategy)
         });

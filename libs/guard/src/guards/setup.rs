@@ -51,6 +51,7 @@ impl Guards {
             etcd: None,
             consul: None,
             db: None,
+            db_queues: Arc::default(),
             mutexes: Arc::default(),
             costs: Costs::default(),
             wait_times: WaitTimes::default(),

@@ -7,8 +7,8 @@
 //! block statements that update the row without the lock. So this shop also compares the row's version: then the strategy is
 //! right together with `atomic` and `optimistic` (decision 0013).
 //!
-//! **What breaks it.** Code that forgets the lock: the database does not know what the number protects. Waiting requests occupy
-//! connections, as with `row`. A read in the same statement as the lock sees the data from *before* the wait.
+//! **What breaks it.** Code that forgets the lock: the database does not know what the number protects. The holder occupies a
+//! connection, as with `row`. A read in the same statement as the lock sees the data from *before* the wait.
 //!
 //! **Source.** [PostgreSQL: Advisory Locks](https://www.postgresql.org/docs/current/explicit-locking.html#ADVISORY-LOCKS)
 

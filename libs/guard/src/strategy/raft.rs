@@ -1,6 +1,6 @@
 //! `raft` and `raft-unfenced`: this project's lock cluster.
 //!
-//! **How it works.** Each service instance has one session, which it keeps alive. Three nodes agree on the holder of each lock, and the
+//! **How it works.** Each service instance has one session, which it keeps alive. Three members agree on the holder of each lock, and the
 //! requests wait in a queue. See [the lock cluster](../../../../lock-cluster/README.md).
 //!
 //! **What it promises.** No seat is sold twice with `raft`: the row compares the fencing token, and refuses a holder that has lost
@@ -8,7 +8,7 @@
 //! the newest (decision 0013). `raft-unfenced` leaves both checks out.
 //!
 //! **What breaks it.** `raft-unfenced` sells a seat twice if a holder is paused for longer than its session lives. Without a majority
-//! of the nodes, no lock can be granted.
+//! of the members, no lock can be granted.
 //!
 //! **Source.** [The Raft paper](https://raft.github.io/raft.pdf); the lock service follows Google's Chubby.
 

@@ -1,14 +1,15 @@
-//! `redis`: a key in Redis that expires.
+//! `redis` and `redis-checked`: a key in Redis that expires.
 //!
 //! **How it works.** `SET name value NX PX ttl` creates a key with a random value, unless the key exists. Redis deletes the key after
 //! its time to live, so the lock of a crashed holder becomes free. A Lua script extends the key, and another one deletes it, each
 //! only if it still has the holder's value: otherwise a late holder would delete the lock of the next one. Redis has no queue for
 //! locks, so a request that waits tries again after a short random pause.
 //!
-//! **What it promises.** Few collisions, at a low price. It has **no fencing token**, so the write cannot be checked.
+//! **What it promises.** Few collisions, at a low price. It has no fencing token, and the write of `redis` checks nothing. That of
+//! `redis-checked` compares the row's version, so no seat is sold twice, even if two requests have the lock.
 //!
-//! **What breaks it.** A holder that is paused for longer than the key lives continues to write, and a seat is sold twice. And Redis
-//! copies its data to replicas after it has answered: when a replica takes over, the lock can be lost while it is held. "Redlock"
+//! **What breaks `redis`.** A holder that is paused for longer than the key lives continues to write, and a seat is sold twice. And
+//! Redis copies its data to replicas after it has answered: when a replica takes over, the lock can be lost while it is held. "Redlock"
 //! uses five servers against the second problem, and still has the first one. Use it to save work, not to protect money.
 //!
 //! **Source.** [Redis: Distributed Locks](https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/) and Martin

@@ -6,8 +6,9 @@
 //! **What it promises.** No seat is sold twice. The lock and the data are in the same place, so a holder that lost its lock has
 //! also lost its transaction and cannot write. There is no other server that can fail.
 //!
-//! **What breaks it.** Each request that waits occupies a connection, and a database has few. A transaction that waits for
-//! something else, such as a remote call, blocks the row for all; so the server ends transactions that are idle for 2 seconds.
+//! **What breaks it.** Each request that waits in the database occupies a connection, and a database has few. So requests first
+//! queue inside their instance (`transaction.rs`). A transaction that waits for something else, such as a remote call, blocks the
+//! row for all; so the server ends transactions that are idle for 2 seconds.
 //! Rows must be locked in the same order everywhere, or two transactions wait for each other. SQLite has no row locks.
 //!
 //! **Source.** [PostgreSQL: Row-Level Locks](https://www.postgresql.org/docs/current/explicit-locking.html#LOCKING-ROWS)

@@ -2,15 +2,22 @@
 //!
 //! Four strategies have one, and differ only in how it begins: `row` and `advisory` with their locks, and `transaction` and
 //! `serializable` with their isolation level.
+//!
+//! A request that waits for a lock in the database occupies a connection. So requests that want the same locks first queue in
+//! this instance, as they do for a lock service (`passing.rs`), and only the first one takes a connection. Otherwise the buyers
+//! of one event would take all connections, and the buyers of other events would wait, too.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use service_db::{Db, Engine, Tx};
 use ticketing_types::Strategy;
 use tokio::time::{Instant, timeout_at};
 
 use super::{advisory, isolation, row};
 use crate::GuardError;
+use crate::queue::{Front, Queues};
 
 /// SQLSTATE of a lock that was not free within `lock_timeout`.
 const LOCK_NOT_AVAILABLE: &str = "55P03";
@@ -28,28 +35,42 @@ pub(crate) struct SectionTransaction {
     deadline: Instant,
     /// A transaction that has its locks, until the section takes it.
     open: Option<Tx>,
+    /// The front of the queue for these locks. It is dropped after `open`, and then lets the next request in.
+    front: Mutex<Option<Front<()>>>,
 }
 
 impl SectionTransaction {
     /// Waits for the locks of `names`, in the order of the names: otherwise two transactions could wait for each other.
     pub(crate) async fn begin(
         db: Option<&Db>,
+        queues: &Arc<Queues<()>>,
         strategy: Strategy,
         names: &[String],
         wait: Duration,
     ) -> Result<Self, GuardError> {
         let db = db.filter(|db| db.engine() == Engine::Postgres).ok_or_else(needs_postgres)?.clone();
         let deadline = Instant::now() + wait;
-        let mut this = Self { db, strategy, first_statements: String::new(), wait, deadline, open: None };
+        let (first_statements, front) = (String::new(), Mutex::default());
+        let mut this = Self { db, strategy, first_statements, wait, deadline, open: None, front };
         // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
         if strategy.takes_lock() {
             let mut names: Vec<_> = names.iter().map(String::as_str).collect();
             names.sort_unstable();
+            names.dedup();
             let lock = if strategy == Strategy::Row { row::lock } else { advisory::lock };
             this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
+            // The statements are equal for requests that want the same locks, so they name the queue.
+            let front = timeout_at(deadline, queues.front(&this.first_statements)).await;
+            *this.front.get_mut() = Some(front.map_err(|_| GuardError::WaitTimeout)?);
             this.open = Some(this.take().await?);
         }
         Ok(this)
+    }
+
+    /// Leaves the queue. The request stands for a paused process, so the other requests of this instance wait in the
+    /// database, as those of another process would.
+    pub(crate) fn pause(&self) {
+        drop(self.front.lock().take());
     }
 
     /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its read. One with
@@ -83,7 +104,7 @@ impl SectionTransaction {
             let (level, first) = (isolation::level(self.strategy), &self.first_statements);
             let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
             match self.db.begin_with(&begin).await {
-                // Requests that wait for a lock occupy the connections, so this is part of the wait.
+                // Requests that wait for other locks can occupy the connections, so this is part of the wait.
                 Err(sqlx::Error::PoolTimedOut) => {}
                 locked => return locked,
             }

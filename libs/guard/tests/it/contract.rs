@@ -36,6 +36,7 @@ impl World {
             Strategy::Redis | Strategy::Etcd | Strategy::Consul => {
                 Server::Other(Box::new(LockServer::start(strategy.name()).await?))
             }
+            Strategy::RedisChecked => Server::Other(Box::new(LockServer::start("redis").await?)),
             Strategy::Row | Strategy::Advisory => Server::Database(testkit::postgres().await?),
             _ => Server::Cluster(LockCluster::start(1).await),
         };
@@ -54,7 +55,7 @@ impl World {
                 return Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) });
             }
             Server::Other(server) => match self.strategy {
-                Strategy::Redis => rivals.redis_url = Some(server.url()),
+                Strategy::Redis | Strategy::RedisChecked => rivals.redis_url = Some(server.url()),
                 Strategy::Etcd => rivals.etcd_urls = vec![server.url()],
                 _ => rivals.consul_url = Some(server.url()),
             },
@@ -124,6 +125,8 @@ contract! {
     row_keeps_the_contract_of_a_lock: Row
     advisory_keeps_the_contract_of_a_lock: Advisory
     redis_keeps_the_contract_of_a_lock: Redis
+    #[thorough::only]
+    redis_checked_keeps_the_contract_of_a_lock: RedisChecked
     etcd_keeps_the_contract_of_a_lock: Etcd
     consul_keeps_the_contract_of_a_lock: Consul
 }
@@ -151,7 +154,10 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &W
     tokio::join!(work(&one), work(&one), work(&two), work(&two));
     let tokens = tokens.into_inner().expect("no panic");
     assert!(tokens.is_sorted(), "{tokens:?}");
-    let has_tokens = !matches!(world.strategy, Strategy::Row | Strategy::Advisory | Strategy::Redis);
+    let has_tokens = !matches!(
+        world.strategy,
+        Strategy::Row | Strategy::Advisory | Strategy::Redis | Strategy::RedisChecked
+    );
     assert_eq!(tokens.first() < tokens.last(), has_tokens, "{tokens:?}");
 }
 
@@ -267,6 +273,16 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(world: &World)
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_paused_holder_of_a_row_does_not_block_the_queue_of_its_instance() {
+    let Some(world) = World::start(Strategy::Row).await else { return };
+    let guards = world.guards(TTL_LONG).await;
+    let paused = world.enter(&guards, &["a"], LONG).await.expect("free");
+    let _pause = paused.pause_keep_alive();
+    drop(world.enter(&guards, &["a"], LONG).await.expect("the database ends the idle transaction"));
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     let Some(world) = World::start(Strategy::Row).await else { return };
     let [one, two] = world.instances(TTL_LONG).await;
@@ -275,7 +291,8 @@ async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     // Longer than a caller waits for a connection.
     let holder =
         async move { with_tx!(tx, c => sqlx::query("select pg_sleep(11)").execute(c).await.map(drop)) };
-    let waiters = (0..10).map(async |_| world.enter(&two, &["a"], LONG).await.map(drop));
+    // Each cart has its own queue in the instance, so all of them want a connection.
+    let waiters = (0..10).map(async |n| world.enter(&two, &["a", &format!("b{n}")], LONG).await.map(drop));
     let (slept, entered) = tokio::join!(holder, futures::future::join_all(waiters));
     slept.expect("the holder keeps its lock");
     assert_eq!(entered, vec![Ok(()); 10]);

@@ -35,8 +35,8 @@ const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
 
-/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `raft-global`: the read is still true if no
-/// request has written since.
+/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `redis-checked`, `raft-global`: the read is
+/// still true if no request has written since.
 const COMPARE_VERSION: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id and version = $version_read";

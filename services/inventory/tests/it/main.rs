@@ -6,6 +6,7 @@ mod events;
 mod holds;
 mod isolation;
 mod paused_holder;
+mod queue;
 mod races;
 mod raft;
 mod shop;

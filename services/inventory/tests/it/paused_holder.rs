@@ -45,7 +45,7 @@ async fn holders_are_paused(shop: Shop, strategy: Strategy) -> (Vec<Reply>, i64)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_never() {
+async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_strategies_never() {
     let Some(redis) = LockServer::start("redis").await else { return };
     let Some(etcd) = LockServer::start("etcd").await else { return };
     let (cluster, db) = (LockCluster::start(1).await, testkit::sqlite());
@@ -63,8 +63,8 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_raft_and_etcd_n
     let unchecked = [Strategy::Redis, Strategy::RaftUnfenced].map(async |strategy| {
         assert_eq!(holders_are_paused(open().await, strategy).await.1, EVENTS.cast_signed(), "{strategy}");
     });
-    let checked =
-        [Strategy::Raft, Strategy::Etcd].map(async |strategy| never_oversells(open().await, strategy).await);
+    let checked = [Strategy::Raft, Strategy::Etcd, Strategy::RedisChecked]
+        .map(async |strategy| never_oversells(open().await, strategy).await);
     tokio::join!(join_all(unchecked), join_all(checked));
     cluster.shutdown().await;
 }

@@ -26,6 +26,7 @@ async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
         ("--strategy advisory", "--database-url"),
         ("--strategy redis", "--redis-url"),
         ("--strategy redis --redis-url=", "--redis-url"),
+        ("--strategy redis-checked", "--redis-url"),
         ("--strategy etcd", "--etcd-urls"),
         ("--strategy consul", "--consul-url"),
         ("--strategy atomic --redis-url http://[", "--redis-url"),
