@@ -3,7 +3,7 @@
 //	go run article.go
 //
 // Press Ctrl-C while the task runs, and start the program again. It waits until the session of the first run has expired.
-// LOCK_URLS names other lock nodes, and LOCK_CLIENT_TOKEN the token that they require.
+// LOCK_URLS names other members of a lock cluster, and LOCK_CLIENT_TOKEN the token that they require.
 package main
 
 import (
@@ -77,7 +77,7 @@ func keepAlive(session string) <-chan error {
 	return lost
 }
 
-// send sends a request to the node that leads, and returns the fencing token if the answer has one. Without an answer it
+// send sends a request to the leader, and returns the fencing token if the answer has one. Without an answer it
 // sends the same request again. That is safe: the ids in the request show the cluster that it is the same one.
 func send(method, path, body string, limit time.Duration) (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)

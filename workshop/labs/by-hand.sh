@@ -65,12 +65,12 @@ find_leader() { # puts the number of the lock cluster's leader into $leader, and
   leader=$(field leader) || { echo "The lock cluster has no leader. Try again." >&2; exit 1; }
   node=$(field client_url "$leader")
 }
-isolate() { # isolate NODE: until reconnect, or until the block ends
+isolate() { # isolate MEMBER: until reconnect, or until the block ends
   trap reconnect EXIT
   must "$shop/v1/faults/raft.peer/$1" -X PUT -d '{"effect": "error=503"}'
 }
 reconnect() { for id in 1 2 3; do must "$shop/v1/faults/raft.peer/$id" -X DELETE; done; }
-distance() { # distance MILLISECONDS: adds this to each round trip between the lock nodes, until the block ends
+distance() { # distance MILLISECONDS: adds this to each round trip between the members, until the block ends
   trap 'must "$shop/v1/faults/raft.round-trip" -X DELETE' EXIT
   must "$shop/v1/faults/raft.round-trip" -X PUT -d '{"effect": "delay='"$1"'ms"}'
 }

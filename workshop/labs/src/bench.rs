@@ -1,4 +1,4 @@
-//! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate lock nodes, print tables.
+//! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate members, print tables.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -94,7 +94,7 @@ impl Bench {
         Ok(bench)
     }
 
-    /// Ends the faults of the lock nodes, and stops a shop that was started for this lab.
+    /// Ends the faults of the members, and stops a shop that was started for this lab.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
@@ -185,13 +185,13 @@ impl Bench {
         audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
     }
 
-    /// Cuts a lock node off from the others, until [`Bench::reconnect`] or [`Bench::close`].
+    /// Cuts a member off from the others, until [`Bench::reconnect`] or [`Bench::close`].
     pub(crate) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
         Ok(self.shop.cut_off(node, None).await?)
     }
 
-    /// Connects all lock nodes again, and waits until the shop is ready.
+    /// Connects all members again, and waits until the shop is ready.
     pub(crate) async fn reconnect(&self) -> anyhow::Result<()> {
         for node in 1..=3 {
             self.shop.without_retries().reconnect(node).await?;
@@ -199,7 +199,7 @@ impl Bench {
         ready::wait(self.shop.base(), REST).await
     }
 
-    /// Makes each round trip between the lock nodes longer, until [`Bench::end_delay`] or [`Bench::close`].
+    /// Makes each round trip between the members longer, until [`Bench::end_delay`] or [`Bench::close`].
     pub(crate) async fn delay_nodes(&self, by: Duration, owner: Option<&CutOwner>) -> anyhow::Result<()> {
         self.has_delayed.store(true, Relaxed);
         Ok(self.shop.delay_members(by, owner).await?)

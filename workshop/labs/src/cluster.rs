@@ -34,7 +34,7 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
         rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(sent.elapsed())]);
     }
     bench.table(&rows).await?;
-    // The front door looks at the lock nodes twice a second.
+    // The front door looks at the members twice a second.
     let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
     // The learner's browser cannot reach the page of a shop in the workshop's container.
     if exercises::plan::is_in_compose() {
@@ -47,7 +47,7 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     Ok((is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2))
 }
 
-/// Prints how far the log of each node is, before and after the old leader is reconnected.
+/// Prints how far the log of each member is, before and after the old leader is reconnected.
 async fn reconnect_with_tables(bench: &Bench, old: u64) -> anyhow::Result<()> {
     bench.pager.let_read().await?;
     let before = statuses(bench).await?;
@@ -62,7 +62,7 @@ async fn reconnect_with_tables(bench: &Bench, old: u64) -> anyhow::Result<()> {
     bench.pager.pause(if agree { LOGS_AGREE } else { MORE }).await
 }
 
-/// Returns the status of each lock node that answers.
+/// Returns the status of each member that answers.
 async fn statuses(bench: &Bench) -> anyhow::Result<Vec<Value>> {
     let topology = bench.shop.topology().await?;
     let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
@@ -88,8 +88,8 @@ async fn leader(bench: &Bench) -> anyhow::Result<u64> {
     bench.shop.leader().await?.context("the lock cluster has no leader")
 }
 
-/// Lab 7: no lock node can reach another one. A condition in the update needs no lock, so this shop still sells. The
-/// purchase with the lock has not failed: it completes when the nodes are connected again.
+/// Lab 7: no member can reach another one. A condition in the update needs no lock, so this shop still sells. The
+/// purchase with the lock has not failed: it completes when the members are connected again.
 pub(crate) async fn no_lock_needed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (mut rows, mut seen) = sell_without_majority(bench).await?;
     // If the election takes long, the shop gives the purchase up.

@@ -1,6 +1,6 @@
-//! The second half of lab 3: what the distance between the lock nodes costs.
+//! The second half of lab 3: what the distance between the members costs.
 //!
-//! A fault delays the messages between the nodes, and nothing else. The same buyers come at three distances,
+//! A fault delays the messages between the members, and nothing else. The same buyers come at three distances,
 //! with the locks and without them. The sale without locks is the control: if it is slower, too, then the
 //! computer is busy, and the lab names no answer.
 
@@ -20,7 +20,7 @@ use crate::words::{UNKNOWN, Word, words};
 
 const NEAR: Duration = Duration::from_millis(2);
 const FAR: Duration = Duration::from_millis(80);
-/// Where the nodes are, and the round trip between them.
+/// Where the members are, and the round trip between them.
 const PLACES: [(Word, Duration); 3] =
     [(BUILDING, NEAR), (REGION, Duration::from_millis(30)), (CONTINENTS, FAR)];
 /// The strategy with three locks, and the control with none.
@@ -28,23 +28,23 @@ const STRATEGIES: [Strategy; 2] = [Strategy::Raft, Strategy::Atomic];
 /// The buyers who come one by one, and those who come at once. There is a seat for each.
 const ONE_BY_ONE: u32 = 3;
 const AT_ONCE: u32 = 30;
-/// The first pass opens connections, which would make the nearest nodes look slow.
+/// The first pass opens connections, which would make the nearest members look slow.
 const PASSES_MIN: u32 = 2;
 /// The number of the guess "one round trip for each lock".
 const ONE_FOR_EACH_LOCK: usize = 3;
 
 words! {
     TITLE: "Second half: what does distance cost?", "Segunda parte: ¿cuánto cuesta la distancia?";
-    METHOD: "The lab delays the messages between the nodes. It times single purchases, and then 30 buyers of one event at once. It repeats this, and keeps the best figures. `raft` takes the three locks, and `atomic` takes none. Measuring …",
-        "El laboratorio retrasa los mensajes entre los nodos. Mide compras sueltas, y después 30 compradores de un evento a la vez. Lo repite y guarda las mejores cifras. `raft` toma los tres bloqueos, y `atomic` ninguno. Midiendo …";
-    NODES_IN: "lock nodes in", "nodos en";
+    METHOD: "The lab delays the messages between the members. It times single purchases, and then 30 buyers of one event at once. It repeats this, and keeps the best figures. `raft` takes the three locks, and `atomic` takes none. Measuring …",
+        "El laboratorio retrasa los mensajes entre los miembros. Mide compras sueltas, y después 30 compradores de un evento a la vez. Lo repite y guarda las mejores cifras. `raft` toma los tres bloqueos, y `atomic` ninguno. Midiendo …";
+    NODES_IN: "members in", "miembros en";
     PURCHASE: "purchase", "compra";
     SALES_PER_S: "sales/s", "ventas/s";
     BUILDING: "one building", "un edificio";
     REGION: "one region", "una región";
     CONTINENTS: "two continents", "dos continentes";
-    LEFT_OUT: "Left out: the second half, because this shop cannot delay the messages between its lock nodes. Run the lab without --target to see it.",
-        "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes entre sus nodos de bloqueo. Para verla, ejecuta el laboratorio sin --target.";
+    LEFT_OUT: "Left out: the second half, because this shop cannot delay the messages inside its lock cluster. Run the lab without --target to see it.",
+        "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes dentro de su clúster. Para verla, ejecuta el laboratorio sin --target.";
 }
 
 /// The result of one strategy at one distance. A figure is `None` if a buyer got no ticket.

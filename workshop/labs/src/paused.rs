@@ -1,7 +1,7 @@
 //! Lab 5: Ana's request is paused between its read and its write, until its lock has expired and Ben has it.
 //!
 //! Then either of them can write first. The fencing token refuses Ana's write after Ben's. It accepts her write before Ben's,
-//! and then only the row's version refuses his. All tokens, numbers and statements that the lab prints come from the shop.
+//! and then only the row's version refuses his. All tokens and numbers that the lab prints come from the shop.
 
 use buyers::Plan;
 use exercises::layout;
@@ -18,6 +18,9 @@ use crate::{RightGuess, projector, terminal};
 
 const ANA: usize = 0;
 const BEN: usize = 1;
+
+/// The end of the shop's statement, and of the one to copy.
+const CHECKS: &str = "and fencing_token <= $token and version = $version_read";
 
 /// The sales of one seat each: the name of the row, the strategy, and the buyer who writes first.
 const SALES: [(Word, Strategy, usize); 4] = [
@@ -134,13 +137,17 @@ fn timeline(steps: &Steps, say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns the statement to copy, where it comes from, and what a program must do with its result.
+/// Returns the statement to copy, whether the shop has run its checks, and what a program must do with its result.
+///
+/// The shop's own statement writes the number that it has read. That is safe only because each of its writers raises the version.
 fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Word) -> String) -> String {
-    let (origin, sql) = reported.map_or((SQL_UNKNOWN, page.sql), |sql| (SQL_REPORTED, sql));
-    let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
+    let has_checks = reported.is_some_and(|sql| sql.trim_end().ends_with(CHECKS));
+    let origin = if has_checks { SQL_REPORTED } else { SQL_UNKNOWN };
+    let sql = page.sql.split_whitespace().collect::<Vec<_>>().join(" ");
     let sql = sql.replace(" set ", "\n  set ").replace(", ", ",\n      ").replace(" where ", "\n  where ");
+    let sql = sql.replace(" and ", "\n    and ").replace("between 1\n    and", "between 1 and");
     let [origin, advice] = [origin, SQL_ADVICE].map(|word| terminal::paragraph(&say(word)));
-    format!("{origin}\n\n  {}\n\n{advice}", sql.replace(" and ", "\n    and "))
+    format!("{origin}\n\n  {sql}\n\n{advice}")
 }
 
 #[cfg(test)]
@@ -166,6 +173,7 @@ mod tests {
             fallback.contains("is unknown") && fallback.contains("and version = $version_read"),
             "{fallback}"
         );
-        assert!(!statement(Some("update other"), &page, english).contains("fencing_token"));
+        assert!(statement(Some("update other"), &page, english).contains("is unknown"));
+        assert!(statement(Some(page.sql), &page, english).starts_with(SQL_REPORTED[0]));
     }
 }

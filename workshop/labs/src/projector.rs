@@ -18,7 +18,7 @@ const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
 /// What the page shows of a lab.
 pub(crate) enum Part {
     Question,
-    /// The phones can no longer answer. The page shows the question, or the live log of the lock nodes.
+    /// The phones can no longer answer. The page shows the question, or the live log of the members.
     Experiment {
         shows_log: bool,
     },

@@ -10,16 +10,14 @@ use crate::words::{NOT_SEEN, Word, words};
 
 words! {
     START: "Press Enter for the second half.", "Pulsa Enter para ver la segunda parte.";
-    ADVICE: "In your own service, use the first of these that fits:\n\
-             1. A condition on the row that the statement changes, or a constraint.\n\
-             2. A row lock, or the level `serializable` with a retry.\n\
-             3. A distributed lock, with its check in the write: the fencing token and the version that was read.\n\
-             And always use a key for retries.",
-        "En tu servicio, usa la primera opción que sirva:\n\
-             1. Una condición sobre la fila que la sentencia cambia, o una restricción.\n\
-             2. Un bloqueo de fila, o `serializable` con reintento.\n\
-             3. Un bloqueo distribuido, con su control en la escritura: el token y la versión leída.\n\
-             Y usa siempre una clave para los reintentos.";
+    ADVICE: "In your own service:\n\
+             1. Always: constraints, an update relative to the stored value with its condition on that row, and a key for retries. Most shops need no more.\n\
+             2. If you must read first, add a row lock, or `serializable` with a retry.\n\
+             3. Add a distributed lock, checked in the write, only if the work is too long for a transaction, or your programs share no database. Writes in two places still need steps that can be repeated and undone.",
+        "En tu servicio:\n\
+             1. Siempre: restricciones, un update relativo al valor guardado con su condición sobre esa fila, y una clave para los reintentos. Casi siempre basta.\n\
+             2. Si debes leer antes, añade un bloqueo de fila, o `serializable` con reintento.\n\
+             3. Añade un bloqueo distribuido, con control en la escritura, solo si el trabajo es demasiado largo para una transacción, o tus programas no comparten base de datos. Escribir en dos lugares aún exige pasos que se puedan repetir y deshacer.";
 }
 
 /// Waits until the learner has read the first half, and prints the title of the second.

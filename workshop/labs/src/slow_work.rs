@@ -35,12 +35,12 @@ words! {
     WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
     WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
     ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
-    WHY: "No seat is sold twice. But without the lock, many buyers make the call, only one can write, and the others call again. With the lock, they wait before the call. If buyers come one by one, the lock saves nothing.",
-        "Ningún asiento se vende dos veces. Pero sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Con bloqueo, esperan antes de llamar. Si llegan uno por uno, el bloqueo no ahorra nada.";
-    ROW_LOCK: "Inside one database, a row lock (`select … for update`) saves the same calls. But each buyer that waits for it occupies a connection, so the buyers of other events soon wait, too.",
-        "Dentro de una base de datos, un bloqueo de fila (`select … for update`) ahorra las mismas llamadas. Pero cada comprador que lo espera ocupa una conexión, y pronto esperan también los de otros eventos.";
-    SEAT_FIRST: "If the write does not need the answer of the call, use no lock. Take the seat first with Ana's `update`, then call, and return the seat if the call fails. Then all calls can run at the same time. This shop charges cards in that way.",
-        "Si la escritura no necesita la respuesta de la llamada, no uses bloqueo. Toma primero el asiento con el `update` de Ana, llama después, y devuélvelo si la llamada falla. Así todas las llamadas pueden ir a la vez. Esta tienda cobra de esa forma.";
+    WHY: "Without the lock, many buyers make the call, only one can write, and the others call again. If buyers come one by one, the lock saves nothing.",
+        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Si llegan uno por uno, el bloqueo no ahorra nada.";
+    ROW_LOCK: "A row lock (`select … for update`) saves the same calls. Other events stay fast with either lock, if buyers queue inside your process, without a database connection.",
+        "Un bloqueo de fila (`select … for update`) ahorra las mismas llamadas. Con ambos bloqueos, los otros eventos siguen rápidos si los compradores hacen cola en tu proceso, sin ocupar conexiones.";
+    SEAT_FIRST: "If the write does not need the call's answer, take the seat first, with Ana's `update` and a key for retries. Then call, and return the seat if that fails.",
+        "Si la escritura no necesita la respuesta, toma primero el asiento, con el `update` de Ana y una clave para los reintentos. Llama después, y devuélvelo si la llamada falla.";
 }
 
 struct Sale {

@@ -22,7 +22,7 @@ words! {
     NOT_TARGET: "This lab ends a part of the shop, so it does not use the shop of --target.",
         "Este laboratorio detiene una parte de la tienda, así que no usa la tienda de --target.";
     WATCH: "Open this page to show the lab to others:", "Abre esta página para mostrar el laboratorio a otros:";
-    WATCH_LOG: "Open this page to see the log of each lock node:", "Abre esta página para ver el registro de cada nodo de bloqueo:";
+    WATCH_LOG: "Open this page to see the log of each member:", "Abre esta página para ver el registro de cada miembro:";
     MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
@@ -35,8 +35,8 @@ words! {
         "ahí no responde ninguna tienda. Inicia una con `last-ticket`, o quita --target";
     NO_FAULTS: "this shop was started without faults, which the labs need",
         "esta tienda se inició sin los fallos simulados que necesitan los laboratorios";
-    NO_LOCK_NODES: "this lab calls the lock nodes, and needs their token in LOCK_CLIENT_TOKEN if they have one",
-        "este laboratorio llama a los nodos de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tienen";
+    NO_LOCK_NODES: "this lab calls the lock cluster, and needs its token in LOCK_CLIENT_TOKEN if it has one",
+        "este laboratorio llama al clúster de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tiene";
     STOPPED: "it was stopped", "se detuvo";
     // heads of tables
     OF: "of", "de";
@@ -55,7 +55,7 @@ words! {
     FINISHED: "finished", "terminados";
     TIME: "time", "tiempo";
     NEXT_WAITS: "the next one waits", "el siguiente espera";
-    LOCK_NODE: "node", "nodo";
+    LOCK_NODE: "member", "miembro";
     TERM: "term", "mandato";
     LAST_ENTRY: "last entry", "última entrada";
     COMMITTED: "committed up to", "confirmado hasta";
@@ -79,7 +79,7 @@ words! {
     STABLE_KEY: "the same payment key for each try", "la misma clave de pago en cada intento";
     CONDITION: "Ana, with the condition", "Ana, con la condición";
     BEN_LOCKS: "Ben, with the lock", "Ben, con el bloqueo";
-    RECONNECTED: "the nodes reconnect", "los nodos se reconectan";
+    RECONNECTED: "the members reconnect", "los miembros se reconectan";
     BEN_AGAIN: "Ben tries again", "Ben lo intenta otra vez";
     ONE_BY_ONE: "seats locked one by one, in opposite order", "asientos bloqueados uno por uno, en orden contrario";
     TOGETHER: "both seats locked in one request", "los dos asientos bloqueados en una petición";
@@ -95,7 +95,7 @@ words! {
     NO_ANSWER: "no answer", "sin respuesta";
     READS: "reads", "lee";
     WRITES: "writes", "escribe";
-    NODE: "node", "el nodo";
+    NODE: "member", "el miembro";
     NOTHING: "nothing", "nada";
     TOKEN: "the token", "el token";
     VERSION: "the version", "la versión";
@@ -110,23 +110,23 @@ words! {
     NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
     // sentences of single labs
     STEPS: "The steps that the shop reported", "Los pasos según la tienda";
-    SQL_REPORTED: "The SQL to copy. The shop ran it for the checked writes:",
-        "El SQL para copiar. La tienda lo ejecutó en las escrituras con control:";
-    SQL_UNKNOWN: "The SQL that this shop ran is unknown: its inner ports did not report it. Copy this one, from the page of the lab:",
-        "No se sabe qué SQL ejecutó esta tienda: sus puertos internos no lo informaron. Copia este, de la página del laboratorio:";
-    SQL_ADVICE: "Save the ticket in the same transaction, and only if this has changed a row. If not, take the lock again and read again.",
-        "Guarda el boleto en la misma transacción, y solo si esto cambió una fila. Si no, toma el bloqueo otra vez y vuelve a leer.";
+    SQL_REPORTED: "Copy this. The shop ran its last two checks:",
+        "Copia esto. La tienda usó sus dos últimos controles:";
+    SQL_UNKNOWN: "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
+        "Copia esto. No se sabe si esta tienda usó sus controles: sus puertos internos no los informaron.";
+    SQL_ADVICE: "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read again.",
+        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, bloquea y lee otra vez.";
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
-    BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated node stays dashed. Press Enter to reconnect it.",
-        "Mira el registro en la página: la entrada nueva del nodo aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
+    BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed. Press Enter to reconnect it.",
+        "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
     AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",
         "Una entrada del líder nuevo la reemplaza. Pulsa Enter para ver la respuesta.";
-    LOGS_DIFFER: "Each node has a log. An entry is committed when a majority has it, so the isolated node commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the node.",
-        "Cada nodo tiene un registro. Una entrada se confirma cuando la tiene la mayoría, así que el nodo aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el nodo.";
-    LOGS_AGREE: "The node has taken the entries of the new leader. Press Enter for the answer.",
-        "El nodo tomó las entradas del líder nuevo. Pulsa Enter para ver la respuesta.";
+    LOGS_DIFFER: "Each member has a log. An entry is committed when a majority has it, so the isolated member commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the member.",
+        "Cada miembro tiene un registro. Una entrada se confirma cuando la tiene la mayoría, así que el miembro aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el miembro.";
+    LOGS_AGREE: "The member has taken the entries of the new leader. Press Enter for the answer.",
+        "El miembro tomó las entradas del líder nuevo. Pulsa Enter para ver la respuesta.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";

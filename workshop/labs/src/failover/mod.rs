@@ -1,7 +1,8 @@
 //! The second half of lab 4: the same failover with Redis and with Raft.
 //!
 //! A Redis primary grants a lock before its replica has a copy, so a failover can lose the lock. A Raft leader grants it
-//! only when a majority has it. `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
+//! only when a majority has it. With a check in the write, even a lost lock sells the seat once.
+//! `sale` has the steps; `redis_pair` and `shop` start the servers that they need.
 
 mod redis_pair;
 mod sale;
@@ -14,6 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use ticketing_types::Strategy;
 
 use self::redis_pair::{RedisPair, Setup};
 use self::sale::{Lock, Sale, Service, sell};
@@ -30,14 +32,15 @@ const LOCK_TTL: Duration = Duration::from_secs(300);
 const SALE_MAX: Duration = Duration::from_secs(100);
 
 /// The sales, and the results that the explanation describes. The first one is the control.
-const SALES: [(Word, Sale); 3] = [
+const SALES: [(Word, Sale); 4] = [
     (REDIS_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
     (REDIS_CUT, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(2) }),
     (RAFT_CUT, Sale { ana: Lock::NotGranted, ben: Lock::Granted, tickets: Some(1) }),
+    (REDIS_CHECKED, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(1) }),
 ];
 
 enum Run {
-    Sold([Sale; 3]),
+    Sold([Sale; 4]),
     RedisDoesNotStart(anyhow::Error),
 }
 
@@ -63,7 +66,7 @@ pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     };
     bench.table(&rows(&sales, |word| bench.say(word))).await?;
     let effect = if sales == SALES.map(|(_, sale)| sale) { Effect::Seen } else { Effect::NotSeen };
-    conclude(bench, effect, &[WHY, WAIT, REDLOCK]).await
+    conclude(bench, effect, &[WHY, REMEDIES, CHECK]).await
 }
 
 async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
@@ -71,21 +74,26 @@ async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
     let folder = folder.context("cannot create a temporary folder")?;
     let password = uuid::Uuid::new_v4().to_string();
     let setup = Setup { program, folder: folder.path(), password, tether: &bench.tether };
-    let mut pair = match RedisPair::start(&setup).await {
+    let pair = match RedisPair::start(&setup).await {
         Ok(pair) => pair,
         Err(why) => return Ok(Run::RedisDoesNotStart(why)),
     };
     let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &bench.tether).await?;
-    let intact = sell(&shop, Service::Redis { pair: &mut pair, loses_link: false }).await?;
-    pair.stop().await?;
-
-    let mut pair = RedisPair::start(&setup).await?;
-    let cut = sell(&shop, Service::Redis { pair: &mut pair, loses_link: true }).await?;
-    pair.stop().await?;
-
-    let raft = sell(&shop, Service::Raft { leader: shop.leader(None).await? }).await?;
+    let with_redis = async |mut pair: RedisPair, strategy, loses_link| {
+        let sale = sell(&shop, Service::Redis { pair: &mut pair, strategy, loses_link }).await?;
+        pair.stop().await.map(|()| sale)
+    };
+    let redis = async {
+        let intact = with_redis(pair, Strategy::Redis, false).await?;
+        let cut = with_redis(RedisPair::start(&setup).await?, Strategy::Redis, true).await?;
+        let checked = with_redis(RedisPair::start(&setup).await?, Strategy::RedisChecked, true).await?;
+        anyhow::Ok([intact, cut, checked])
+    };
+    // The sales with Redis need no lock cluster, so they run while Ana waits for Raft's answer.
+    let raft = async { sell(&shop, Service::Raft { leader: shop.leader(None).await? }).await };
+    let ([intact, cut, checked], raft) = tokio::try_join!(Box::pin(redis), Box::pin(raft))?;
     shop.stop().await?;
-    Ok(Run::Sold([intact, cut, raft]))
+    Ok(Run::Sold([intact, cut, raft, checked]))
 }
 
 async fn leave_out(bench: &Bench, reason: &str) -> anyhow::Result<Effect> {

@@ -40,7 +40,7 @@ impl Sale {
 
 /// The lock service of a sale.
 pub(super) enum Service<'a> {
-    Redis { pair: &'a mut RedisPair, loses_link: bool },
+    Redis { pair: &'a mut RedisPair, strategy: Strategy, loses_link: bool },
     Raft { leader: u64 },
 }
 
@@ -98,10 +98,10 @@ fn tickets(answers: &[Result<usize, CallError>]) -> Option<usize> {
 }
 
 impl Service<'_> {
-    /// With both strategies, the database accepts every write.
+    /// With `redis` and `raft-unfenced`, the database accepts every write.
     fn strategy(&self) -> Strategy {
         match self {
-            Self::Redis { .. } => Strategy::Redis,
+            Self::Redis { strategy, .. } => *strategy,
             Self::Raft { .. } => Strategy::RaftUnfenced,
         }
     }
@@ -122,7 +122,7 @@ impl Service<'_> {
 
     async fn fail_over(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
         match self {
-            Self::Redis { pair, loses_link } => {
+            Self::Redis { pair, loses_link, .. } => {
                 if !*loses_link {
                     pair.wait_for_replica().await?;
                 }
@@ -141,7 +141,7 @@ impl Service<'_> {
     async fn lasting_holder(&self, lock: &str) -> anyhow::Result<Option<String>> {
         match self {
             Self::Redis { pair, .. } => pair.holder_for(lock, SALE_MAX).await,
-            // Without a majority, a lock node does not even answer a read.
+            // Without a majority, a member does not even answer a read.
             Self::Raft { .. } => Ok(None),
         }
     }

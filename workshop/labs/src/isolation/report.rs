@@ -66,10 +66,10 @@ fn control(bench: &Bench, sales: &[Sale]) -> String {
 async fn on_sqlite(bench: &Bench, refusal: &str) -> anyhow::Result<()> {
     let text = tr!(
         bench.lang,
-        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{refusal}\". SQLite allows one writer at a \
-         time, so a test on your laptop can miss this bug.",
-        "En SQLite, el contador vendió 1 boleto, y Ben recibió el error «{refusal}». SQLite admite un solo \
-         escritor a la vez, así que una prueba en tu computadora puede no ver este fallo."
+        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{refusal}\". So SQLite hides this bug, \
+         unless Ben reads outside of the transaction.",
+        "En SQLite, el contador vendió 1 boleto, y Ben recibió el error «{refusal}». Así SQLite oculta este \
+         fallo, salvo que Ben lea fuera de la transacción."
     );
     bench.pager.print(&paragraph(&text)).await
 }

@@ -23,13 +23,13 @@ words! {
          asiento vendido.";
     TO_REPAIRS: "Press Enter to repair the code.",
         "Pulsa Enter para reparar el código.";
-    CONDITION: "First choice: a condition on the row that you change. Sell only if the statement has changed a row.",
-        "Primera opción: una condición sobre la fila que cambias. Vende solo si la sentencia cambió una fila.";
-    CONSTRAINT: "Or a constraint. Both buyers choose seat number 1, and the database refuses the second ticket.",
-        "O una restricción. Los dos eligen el asiento número 1, y la base de datos rechaza el segundo boleto.";
-    ROW_LOCK: "Second choice: lock the row when you read it, and then change that row. Ben's read waits for Ana's \
+    CONDITION: "Always subtract from the stored value, with a condition. Sell only if this has changed a row.",
+        "Resta siempre del valor guardado, con una condición. Vende solo si esto cambió una fila.";
+    CONSTRAINT: "Add a constraint. Both buyers choose seat number 1, and the database refuses the second ticket.",
+        "Añade una restricción. Los dos eligen el asiento número 1, y la base de datos rechaza el segundo boleto.";
+    ROW_LOCK: "If you must read first, also lock the row that you change. Ben's read waits for Ana's \
          commit.",
-        "Segunda opción: bloquea la fila al leerla, y después cambia esa fila. La lectura de Ben espera el \
+        "Si debes leer antes, bloquea además la fila que cambias. La lectura de Ben espera el \
          commit de Ana.";
     REPAIRED: "Tickets sold for 1 seat, with these repairs:",
         "Boletos vendidos para 1 asiento, con estos arreglos:";

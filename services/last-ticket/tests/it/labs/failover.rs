@@ -36,7 +36,7 @@ async fn servers_end(programs: &TempDir) {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_redis_without_its_link_sells_twice_and_the_redis_of_the_user_is_not_called() {
+async fn only_redis_without_its_link_and_a_check_sells_twice_and_the_redis_of_the_user_is_not_called() {
     let Some(programs) = watched_redis() else { return };
     let (temporary, of_user) = (tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let redis_url = format!("redis://{}", of_user.local_addr().unwrap());
@@ -56,6 +56,7 @@ async fn only_redis_without_its_link_sells_twice_and_the_redis_of_the_user_is_no
     assert!(said.contains("Redis, link intact gets the lock must wait 1"));
     assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
     assert!(said.contains("Raft, link cut gets no lock gets the lock 1"));
+    assert!(said.contains("Redis, link cut, with the version check gets the lock gets the lock 1"));
     of_user.set_nonblocking(true).unwrap();
     assert_eq!(of_user.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     servers_end(&programs).await;

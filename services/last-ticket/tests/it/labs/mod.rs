@@ -162,7 +162,8 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let sql = page.split("```").find_map(|block| block.strip_prefix("sql")).unwrap();
     let sql = sql.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
-    assert!(said.contains(&format!("The shop ran it for the checked writes: {sql} Save")), "{sql}");
+    assert!(sql.contains("available = available - $quantity") && sql.contains("between 1 and available"));
+    assert!(said.contains(&format!("The shop ran its last two checks: {sql} Save")), "{sql}");
 }
 
 /// Checks that the page has received the four sales, and the last two with the tokens that the lab has printed.
@@ -206,7 +207,7 @@ fn lab_6_charges_twice_without_a_stable_key() {
 #[test]
 fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     let said = shows_its_effect(&["7"]);
-    assert!(said.contains("no answer 1 the nodes reconnect 2 Ben tries again ticket 2"));
+    assert!(said.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
     assert!(said.contains("The right answer is C: only the one with the condition."));
     assert!(said.contains("time lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 "));
     let calls = said.split("no lock, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
