@@ -43,6 +43,4 @@ def statements(name, database):
         sql = sql.replace(" references event", ", foreign key (event_id) references event (event_id)")
         sql = sql.replace(" references purchase", ", foreign key (purchase_id) references purchase (id)")
         sql = sql.replace(" references seat", " references seat (event_id, seat)")
-    if database == "SQLite" and says("`not null` to each column of `ticket`"):
-        sql = sql.replace("event_id bigint, seat int,", "event_id bigint not null, seat int not null,")
     return [statement.strip() for statement in sql.split(";") if statement.strip()]

@@ -25,14 +25,16 @@ class Shop:
     def create(self, capacities):
         for statement in self.recipe("tables"):
             self.run(statement)
-        add_event, add_seats = self.recipe("open")
+        begin, add_event, add_seats, commit = self.recipe("open")
         for event_id, capacity in capacities.items():
+            self.run(begin)
             self.run(add_event, event_id=event_id, capacity=capacity)
             if self.db.name != "PostgreSQL" and manual.says("the seats in a loop"):
                 for seat in range(1, capacity + 1):
                     self.run("insert into seat values ($event_id, $seat)", event_id=event_id, seat=seat)
             else:
                 self.run(add_seats.replace("$capacity", str(capacity)), event_id=event_id)
+            self.run(commit)
         return self
 
     def buy(self, buyer, key, cart):

@@ -68,13 +68,6 @@ def test_sqlite_sells_a_seat_that_does_not_exist_without_the_pragma(db):
     assert shop.run("insert into ticket values (1, 2, $id)", id=shop.save("ana", "k", {1: 1})).changed == 1
 
 
-@on_sqlite
-def test_sqlite_allows_null_in_a_primary_key(db, monkeypatch):
-    monkeypatch.setattr(manual, "PROSE", manual.PROSE.replace("`not null`", "nothing"))
-    shop = Shop(db).create({1: 1})
-    assert shop.run("insert into ticket values (1, null, $id)", id=shop.save("ana", "k", {1: 1})).changed == 1
-
-
 @contextlib.contextmanager
 def with_driver(path):
     with contextlib.closing(sqlite3.connect(path, timeout=0)) as connection, connection:

@@ -1,34 +1,129 @@
-//! People copy the SQL of the manual, so each recipe runs on PostgreSQL: with two buyers and two events, in each order.
+//! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of their steps.
 //!
-//! `pages.rs` finds the recipes, `buyer.rs` runs one as an application would, and `race.rs` judges it.
+//! `pages.rs` finds the SQL, and `orders.rs` tries the orders. `shop.rs` is the manual's shop as a reader would write it, and
+//! `stories.rs` has what happens to that shop and what must hold afterwards. `snippet.rs` judges the SQL of the other pages.
 
-mod buyer;
+mod orders;
 mod pages;
-mod race;
+mod shop;
+mod snippet;
+mod stories;
 
-use race::Race;
+use orders::Stage;
+use shop::Way;
+use stories::{STORIES, Story};
+
+const WITHOUT_VERSION: &str =
+    "update event set available = available - 1 where event_id = $event_id and available >= 1";
+
+/// The quick run tries one pair of ways for each story, and another pair for the next story.
+#[tokio::test]
+async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
+    let Some(db) = testkit::postgres().await else { return };
+    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
+    stories::create_tables(&mut stage, &recipes).await;
+    for (number, story) in STORIES.iter().enumerate() {
+        let pairs = story.pairs_of_ways();
+        let sample = number % pairs.len();
+        let mut tried = 0;
+        for &ways in if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] } {
+            let result = story.judge(&mut stage, &recipes, ways).await;
+            tried += result.unwrap_or_else(|why| panic!("{}, with {ways:?}: {why}", story.name));
+        }
+        println!("{}: {tried} orders", story.name);
+    }
+}
 
 #[tokio::test]
-async fn each_recipe_of_the_manual_sells_each_seat_once_unless_it_is_marked_as_wrong() {
+async fn the_job_ends_what_a_crash_at_any_step_has_left() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut race, recipes) = (Race::new(&db).await, pages::recipes());
-    assert!(recipes.len() >= 10, "{recipes:#?}");
+    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
+    stories::create_tables(&mut stage, &recipes).await;
+    let crashes = stories::crash_at_each_step(&mut stage, &recipes).await.unwrap();
+    assert!(crashes > 30, "{crashes}");
+}
+
+/// Each row takes one rule out of one block. It names the story that must then fail, and a word of the finding.
+#[tokio::test]
+async fn the_shop_fails_without_any_one_of_its_rules() {
+    use Way::*;
+    let Some(db) = testkit::postgres().await else { return };
+    let mut stage = Stage::new(&db).await;
+    let (relative, absolute) = ("available = available", "available = $available_read");
+    let (version, rising) = (", version = version + 1", "by rising event_id");
+    let free_seats =
+        "select event_id, seat from seat where event_id = $event_id\n  except select event_id, seat";
+    let counted_seat = "select $event_id as event_id, count(*) + 1 as seat";
+    let plain = [Plain; 2];
+    #[rustfmt::skip]
+    let removals = [
+        ("tables", "primary key (event_id, seat), foreign", "foreign", "a careless sale", plain, "oversold"),
+        ("tables", ", foreign key (event_id, seat) references seat", "", "a careless sale", plain, "oversold"),
+        ("tables", " check (available >= 0)", "", "an update without its condition", plain, "negative"),
+        ("tables", ",\n  unique (buyer, purchase_key)", "", "a double click", plain, "two purchases"),
+        ("tables", "purchase_key text not null", "purchase_key text", "a purchase without a key", plain, "two purchases"),
+        ("save", "cart = $cart", "true", "one key for two carts", plain, "another cart"),
+        ("take", relative, absolute, "two seats", plain, "counter"),
+        ("take", " and $quantity between 1 and available", "", "the last seat", plain, "check constraint"),
+        ("take", "$quantity between 1 and available", "available >= $quantity", "a cart of nothing", plain, "has the tickets"),
+        ("take", " and status = 'new'", "", "a double click", plain, "has the tickets"),
+        ("take", rising, "", "opposite carts", plain, "deadlock"),
+        ("take", version, "", "two seats", [Plain, Version], "outdated"),
+        ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no answer"),
+        ("refuse", "'refused'", "'new'", "the last seat", plain, "ends with"),
+        ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the tickets"),
+        ("pay", " and status = 'reserved'", "", "a late copy of a cancelled purchase", plain, "has the tickets"),
+        ("cancel", " and status = 'paid'", "", "two cancellations", plain, "counter"),
+        ("cancel", relative, absolute, "a cancellation beside a purchase", plain, "counter"),
+        ("cancel", rising, "", "a cancellation beside a purchase", plain, "deadlock"),
+        ("cancel", version, "", "a cancellation beside a purchase", [Plain, Version], "outdated"),
+        ("row", " for update", "", "two seats", [Plain, RowLock], "outdated"),
+        ("serializable", "serializable", "read committed", "two seats", [Plain, Serializable], "outdated"),
+        ("version-write", relative, absolute, "two seats", [WithoutVersion, Version], "counter"),
+        ("version-write", " and version = $version_read", "", "two seats", [Version; 2], "outdated"),
+        ("version-write", " and fencing_token <= $token", "", "two seats", [Version; 2], "older token"),
+        ("token-read", " and fencing_token < $token", "", "two seats", [TokenFirst; 2], "older token"),
+        ("token-write", relative, absolute, "two seats", [Plain, TokenFirst], "counter"),
+        ("token-write", " and fencing_token = $token", "", "two seats", [TokenFirst; 2], "outdated"),
+    ];
     let mut findings = Vec::new();
-    for (recipe, files) in recipes {
-        match (race.judge(&recipe.sql).await, recipe.is_marked_wrong) {
-            (Ok(()), false) => {}
-            (Err(why), true) if why.contains("too many") => {}
-            (result, _) => findings.push(format!("{files:?}\n{recipe:?}\n{result:?}")),
+    for (block, rule, instead, story, ways, finding) in removals {
+        let mut recipes = pages::recipes();
+        assert_eq!(recipes[block].matches(rule).count(), 1, "{block}: {rule}");
+        recipes.insert(block.into(), recipes[block].replace(rule, instead));
+        stories::create_tables(&mut stage, &recipes).await;
+        let result = Story::named(story).judge(&mut stage, &recipes, ways).await;
+        if !result.as_ref().is_err_and(|why| why.contains(finding)) {
+            findings.push(format!("{block} without `{rule}`: {result:?}"));
+        }
+    }
+    assert!(findings.is_empty(), "{}", findings.join("\n"));
+}
+
+#[tokio::test]
+async fn each_snippet_sells_each_seat_once_also_beside_each_other_one() {
+    let Some(db) = testkit::postgres().await else { return };
+    let (mut stage, snippets) = (Stage::new(&db).await, pages::snippets());
+    assert!(snippets.len() >= 3, "{snippets:#?}");
+    let mut findings = Vec::new();
+    for (sql, files) in &snippets {
+        for other in snippets.keys().map(String::as_str).chain([WITHOUT_VERSION]) {
+            if sql.contains("coupon") == other.contains("coupon")
+                && let Err(why) = snippet::judge(&mut stage, [sql, other]).await
+            {
+                findings.push(format!("{files:?}\n{sql}\nbeside {other}\n{why}"));
+            }
         }
     }
     assert!(findings.is_empty(), "{}", findings.join("\n\n"));
 }
 
 /// Each combination of these parts of a write. It is right if it names its row, and notices an outdated read.
+/// Beside a writer that raises no version, only a relative update with its condition is right.
 #[tokio::test]
 async fn generated_writes_get_the_right_verdict() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut race = Race::new(&db).await;
+    let mut stage = Stage::new(&db).await;
     let conditions =
         ["event_id = $event_id", "available >= 1", "version = $version_read", "fencing_token <= $token"];
     for old_value in ["available", "$available_read"] {
@@ -41,9 +136,11 @@ async fn generated_writes_get_the_right_verdict() {
                 conditions.iter().zip(has).filter(|(_, has)| *has).map(|(part, _)| format!(" and {part}")),
             );
             let [has_id, has_stock, has_version, _] = has;
-            let is_right = has_id && (has_version || has_stock && old_value == "available");
-            let verdict = race.judge(&sql).await;
-            assert_eq!(verdict.is_ok(), is_right, "{sql}: {verdict:?}");
+            let is_relative = has_stock && old_value == "available";
+            for (other, is_right) in [(&*sql, has_version || is_relative), (WITHOUT_VERSION, is_relative)] {
+                let verdict = snippet::judge(&mut stage, [&sql, other]).await;
+                assert_eq!(verdict.is_ok(), has_id && is_right, "{sql}, beside {other}: {verdict:?}");
+            }
         }
     }
 }
@@ -51,7 +148,7 @@ async fn generated_writes_get_the_right_verdict() {
 #[tokio::test]
 async fn the_mistakes_that_the_manual_warns_of_are_found() {
     let Some(db) = testkit::postgres().await else { return };
-    let mut race = Race::new(&db).await;
+    let mut stage = Stage::new(&db).await;
     let insert = "insert into ticket (event_id, buyer) select $event_id, $buyer
         where (select count(*) from ticket where event_id = $event_id) < $capacity";
     let lock = "select capacity from event where event_id = $event_id for update";
@@ -78,7 +175,8 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
             "one purchase, sent twice: too many",
         ),
     ] {
-        let why = race.judge(&pages::recipes_in(page)[0].sql).await.expect_err(page);
+        let sql = &pages::snippets_in(page)[0];
+        let why = snippet::judge(&mut stage, [sql, sql]).await.expect_err(page);
         assert!(why.contains(finding), "{page}: {why}");
     }
 }

@@ -1,6 +1,7 @@
-//! Finds the recipes: each `sql` block, and each write between backticks.
+//! Finds the SQL that people copy.
 //!
-//! A block that shows a mistake is marked `sql wrong`. One that sells nothing here is marked `sql skip=` and a reason.
+//! A block that is marked `sql recipe=NAME` is a part of the manual's shop. Each other `sql` block, and each write between
+//! backticks, is a *snippet* that must be right by itself. A block that sells nothing is marked `sql skip=` and a reason.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,28 +17,42 @@ const PLACES: [&str; 6] = [
     "lock-cluster/node/examples",
 ];
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Recipe {
-    /// In one line, without comments.
-    pub(super) sql: String,
-    pub(super) is_marked_wrong: bool,
+/// The blocks of the shop by their names, with their comments.
+pub(super) type Recipes = BTreeMap<String, String>;
+
+pub(super) fn recipes() -> Recipes {
+    let mut recipes = Recipes::new();
+    for (_, prose) in pages() {
+        let blocks = prose.split("```").filter_map(|part| part.strip_prefix("sql recipe=")?.split_once('\n'));
+        for (name, sql) in blocks {
+            assert!(recipes.insert(name.to_owned(), sql.to_owned()).is_none(), "two blocks are named {name}");
+        }
+    }
+    recipes
 }
 
-/// Returns each recipe once, with the files that have it.
-pub(super) fn recipes() -> BTreeMap<Recipe, Vec<PathBuf>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let mut paths = PLACES.map(|place| root.join(place)).to_vec();
+/// Returns each snippet once, with the files that have it.
+pub(super) fn snippets() -> BTreeMap<String, Vec<PathBuf>> {
     let mut found: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
-            continue;
-        }
-        for recipe in recipes_in(&prose_of(&path)) {
-            found.entry(recipe).or_default().push(path.strip_prefix(&root).unwrap().to_owned());
+    for (path, prose) in pages() {
+        for snippet in snippets_in(&prose) {
+            found.entry(snippet).or_default().push(path.clone());
         }
     }
     found
+}
+
+fn pages() -> Vec<(PathBuf, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let (mut paths, mut pages) = (PLACES.map(|place| root.join(place)).to_vec(), Vec::new());
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        } else {
+            pages.push((path.strip_prefix(&root).unwrap().to_owned(), prose_of(&path)));
+        }
+    }
+    pages
 }
 
 fn prose_of(file: &Path) -> String {
@@ -52,21 +67,26 @@ fn prose_of(file: &Path) -> String {
     }
 }
 
-pub(super) fn recipes_in(markdown: &str) -> Vec<Recipe> {
-    let mut recipes = Vec::new();
+/// Returns each in one line, without comments.
+pub(super) fn snippets_in(markdown: &str) -> Vec<String> {
+    let mut snippets = Vec::new();
     for (index, part) in markdown.split("```").enumerate() {
         if index % 2 == 0 {
-            let writes = part.split('`').skip(1).step_by(2).map(one_line).filter(|code| is_write(code));
-            recipes.extend(writes.map(|sql| Recipe { sql, is_marked_wrong: false }));
+            snippets.extend(part.split('`').skip(1).step_by(2).map(one_line).filter(|code| is_write(code)));
         } else if let Some((mark, sql)) = part.strip_prefix("sql").and_then(|rest| rest.split_once('\n'))
             && !mark.contains("skip=")
+            && !mark.contains("recipe=")
         {
-            recipes.push(Recipe { sql: one_line(sql), is_marked_wrong: mark.trim() == "wrong" });
+            snippets.push(one_line(sql));
         }
     }
     // The worksheet has blanks to fill in.
-    recipes.retain(|recipe| !recipe.sql.contains("___"));
-    recipes
+    snippets.retain(|sql| !sql.contains("___"));
+    snippets
+}
+
+pub(super) fn statements(sql: &str) -> Vec<String> {
+    one_line(sql).split(';').map(str::trim).filter(|it| !it.is_empty()).map(Into::into).collect()
 }
 
 /// A lone comparison of tokens counts, too: it cannot run, and it would be copied without the rest of its rule.

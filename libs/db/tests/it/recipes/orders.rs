@@ -1,0 +1,215 @@
+//! Runs two programs on PostgreSQL in each order of their steps.
+//!
+//! A program calls [`Session::turn`] before each step that the other one can notice. A step begins when the one before it
+//! has ended, or waits for a lock of the other program. So the speed of the machine cannot change an order.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+use sqlx::{AssertSqlSafe, Column as _, Connection as _, Row as _};
+use sqlx_postgres::PgConnection;
+use testkit::TestDb;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::support::SOON;
+
+/// After this time, PostgreSQL is asked whether a step waits for a lock.
+const ASK_AFTER: Duration = Duration::from_millis(1);
+
+/// The columns of a row that are not null, as text.
+pub(super) type Row = BTreeMap<String, String>;
+
+/// A database with a connection for each of the two programs, and one to look at it.
+pub(super) struct Stage {
+    observer: PgConnection,
+    /// With their process ids.
+    connections: [(PgConnection, i32); 2],
+}
+
+/// The orders that are still to be tried. An order says whose turn it is, each time that both programs can continue.
+pub(super) struct Orders {
+    beginnings: Vec<Vec<usize>>,
+    pub(super) current: Vec<usize>,
+    /// A query for the content of the tables.
+    content: &'static str,
+    /// Orders that lead to the same content and the same results so far also continue alike, so one of them is enough.
+    situations: HashSet<String>,
+}
+
+impl Orders {
+    pub(super) fn new(content: &'static str) -> Self {
+        Self { beginnings: vec![Vec::new()], current: Vec::new(), content, situations: HashSet::new() }
+    }
+
+    /// Returns whether an order is left.
+    pub(super) fn advance(&mut self) -> bool {
+        self.beginnings.pop().map(|beginning| self.current = beginning).is_some()
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Phase {
+    #[default]
+    InStep,
+    BeforeStep,
+    Ended,
+}
+
+#[derive(Default)]
+struct Progress {
+    phase: Cell<Phase>,
+    has_changed: Notify,
+    may_continue: Notify,
+    results: RefCell<String>,
+}
+
+impl Progress {
+    fn enter(&self, phase: Phase) {
+        self.phase.set(phase);
+        self.has_changed.notify_one();
+    }
+}
+
+/// The connection of a program.
+pub(super) struct Session<'a> {
+    connection: &'a mut PgConnection,
+    /// `None` if the program runs alone.
+    progress: Option<&'a Progress>,
+}
+
+impl Session<'_> {
+    /// Waits until this program may take its next step.
+    pub(super) async fn turn(&self) {
+        self.note("step");
+        if let Some(progress) = self.progress {
+            progress.enter(Phase::BeforeStep);
+            progress.may_continue.notified().await;
+        }
+    }
+
+    /// Records something that the program has learned, and on which its next steps can depend.
+    pub(super) fn note(&self, result: impl std::fmt::Debug) {
+        if let Some(progress) = self.progress {
+            progress.results.borrow_mut().push_str(&format!("{result:?} "));
+        }
+    }
+
+    /// Returns the number of changed rows.
+    pub(super) async fn write(&mut self, sql: &str) -> sqlx::Result<u64> {
+        let done = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut *self.connection).await;
+        let rows = done.map(|done| done.rows_affected());
+        self.note(rows.as_ref().ok());
+        rows
+    }
+
+    pub(super) async fn read(&mut self, sql: &str) -> sqlx::Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        for found in sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut *self.connection).await? {
+            let mut row = Row::new();
+            for column in found.columns() {
+                let value: Option<String> = found.try_get_unchecked(column.ordinal())?;
+                row.extend(value.map(|value| (column.name().to_owned(), value)));
+            }
+            // Ids are random, so they would make each situation a new one.
+            self.note(row.iter().filter(|(name, _)| *name != "id").collect::<Vec<_>>());
+            rows.push(row);
+        }
+        Ok(rows)
+    }
+}
+
+impl Stage {
+    pub(super) async fn new(db: &TestDb) -> Self {
+        db.administer(&["create database {db}"]).await;
+        let connect = async || {
+            let mut connection = PgConnection::connect(db.url()).await.unwrap();
+            sqlx::raw_sql("set synchronous_commit = off; set jit = off")
+                .execute(&mut connection)
+                .await
+                .unwrap();
+            let pid = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut connection).await.unwrap();
+            (connection, pid)
+        };
+        Self { observer: connect().await.0, connections: [connect().await, connect().await] }
+    }
+
+    /// Returns the session of a program that runs before or after the two.
+    pub(super) fn alone(&mut self) -> Session<'_> {
+        Session { connection: &mut self.observer, progress: None }
+    }
+
+    /// Runs the programs 0 and 1 in the current order, and adds the orders that branch off from it.
+    pub(super) async fn together<T>(
+        &mut self,
+        orders: &mut Orders,
+        program: impl AsyncFn(usize, Session<'_>) -> T,
+    ) -> [T; 2] {
+        let progress: [Progress; 2] = Default::default();
+        let run = async |who: usize, connection: &mut PgConnection| {
+            let result = program(who, Session { connection, progress: Some(&progress[who]) }).await;
+            progress[who].enter(Phase::Ended);
+            result
+        };
+        let [(first, first_pid), (second, second_pid)] = &mut self.connections;
+        let direct = direct(&mut self.observer, orders, &progress, [*first_pid, *second_pid]);
+        let all = async { tokio::join!(run(0, first), run(1, second), direct) };
+        let (first, second, ()) = timeout(SOON, all).await.expect("both programs end");
+        [first, second]
+    }
+}
+
+/// Gives out the turns until both programs have ended.
+async fn direct(observer: &mut PgConnection, orders: &mut Orders, progress: &[Progress; 2], pids: [i32; 2]) {
+    let (mut choices, mut is_new, mut next) = (0, true, 0);
+    loop {
+        // The last step comes first, because its end can free the other program.
+        for who in [next, 1 - next] {
+            while progress[who].phase.get() == Phase::InStep {
+                let is_slow = timeout(ASK_AFTER, progress[who].has_changed.notified()).await.is_err();
+                if is_slow && waits_for_lock(observer, pids[who]).await {
+                    break;
+                }
+            }
+        }
+        next = match [0, 1].map(|who| progress[who].phase.get()) {
+            [Phase::Ended, Phase::Ended] => return,
+            [Phase::BeforeStep, Phase::BeforeStep] => {
+                if is_new && choices == orders.current.len() {
+                    let content = Session { connection: observer, progress: None }.read(orders.content).await;
+                    let results = progress.each_ref().map(|progress| progress.results.borrow().clone());
+                    is_new = orders.situations.insert(format!("{:?} {results:?}", content.unwrap()));
+                    if is_new {
+                        orders.beginnings.push([&orders.current[..], &[1]].concat());
+                        orders.current.push(0);
+                    }
+                }
+                choices += 1;
+                orders.current.get(choices - 1).copied().unwrap_or(0)
+            }
+            [Phase::BeforeStep, _] => 0,
+            [_, Phase::BeforeStep] => 1,
+            // A deadlock, which PostgreSQL ends with an error.
+            _ => continue,
+        };
+        progress[next].phase.set(Phase::InStep);
+        progress[next].may_continue.notify_one();
+    }
+}
+
+async fn waits_for_lock(observer: &mut PgConnection, pid: i32) -> bool {
+    sqlx::query_scalar("select pg_blocking_pids($1) <> '{}'").bind(pid).fetch_one(observer).await.unwrap()
+}
+
+/// Returns the statement with these values in place of `$name` and `:name`.
+pub(super) fn with_values(statement: &str, values: &Row) -> String {
+    // In reverse order, `$event_id` comes before `$event`.
+    values.iter().rev().fold(statement.to_owned(), |sql, (name, value)| {
+        sql.replace(&format!("${name}"), value).replace(&format!(":{name}"), value)
+    })
+}
+
+pub(super) fn error_code(error: &sqlx::Error) -> String {
+    error.as_database_error().and_then(|error| error.code()).unwrap_or_default().into_owned()
+}

@@ -1,0 +1,179 @@
+//! Judges a snippet: Ana and Ben run its statements in each order, and later buyers find out what is left.
+//!
+//! No lock keeps the two apart, because a holder can lose its lock at any moment. A `select` of the column `x` sets the
+//! parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or if a constraint or the
+//! isolation level refuses a statement.
+
+use super::orders::{Orders, Row, Session, Stage, error_code, with_values};
+use super::pages::statements;
+
+/// The tables that snippets may use. `stock` has the names of the example shops.
+const TABLES: &str = "
+    drop table if exists event, ticket, coupon cascade;
+    create table event (event_id bigint primary key, capacity bigint, available bigint,
+        version bigint default 0, fencing_token bigint default 0);
+    create view stock as select event_id as id, available as seats, fencing_token as token from event;
+    create table ticket (id bigserial, event_id bigint references event, seat bigint, buyer text, key text);
+    create table coupon (code bigint, used boolean default false)";
+
+/// The read of a snippet that shows only its write.
+const READ: &str = "select available, version from event where event_id = $event_id";
+
+const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
+    array(select (event_id, seat, buyer)::text from ticket order by 1) as tickets,
+    array(select c::text from coupon c order by 1) as coupons";
+
+/// Serialization failure, unique violation and check violation.
+const REFUSALS: [&str; 3] = ["40001", "23505", "23514"];
+
+/// Ana wants a seat of the event 1.
+struct Case {
+    name: &'static str,
+    capacity: i64,
+    /// The name and the event of the second buyer.
+    second: (&'static str, i64),
+    /// The seats that these two get, and whether one more buyer then gets one of the event 1 and of the event 2.
+    sales: [usize; 3],
+}
+
+const LAST_SEAT: Case = Case { name: "one seat", capacity: 1, second: ("ben", 1), sales: [1, 0, 1] };
+const TWO_EVENTS: Case = Case { name: "two events", capacity: 1, second: ("ben", 2), sales: [2, 0, 0] };
+const TWO_SEATS: Case = Case { name: "two seats", capacity: 2, second: ("ben", 1), sales: [2, 0, 1] };
+const RETRY: Case =
+    Case { name: "one purchase, sent twice", capacity: 2, second: ("ana", 1), sales: [1, 1, 1] };
+
+/// Returns the first case and order in which it is wrong that Ana runs the first snippet, and Ben the second.
+pub(super) async fn judge(stage: &mut Stage, snippets: [&str; 2]) -> Result<(), String> {
+    let is_setup = |statement: &String| statement.starts_with("create") || statement.starts_with("alter");
+    let mut setup = vec![TABLES.to_owned()];
+    setup.extend(statements(snippets[0]).into_iter().filter(is_setup));
+    stage.alone().write(&setup.join("; ")).await.map_err(|error| format!("cannot run its setup: {error}"))?;
+    let steps = snippets.map(|sql| {
+        let all = statements(sql);
+        steps_of(&all.iter().filter(|it| !is_setup(it)).map(String::as_str).collect::<Vec<_>>())
+    });
+
+    let mut cases = vec![LAST_SEAT, TWO_EVENTS];
+    cases.extend((!snippets[0].contains("coupon")).then_some(TWO_SEATS));
+    cases.extend(snippets.iter().all(|sql| sql.contains("$key") || sql.contains(":key")).then_some(RETRY));
+    for case in cases {
+        let mut orders = Orders::new(CONTENT);
+        while orders.advance() {
+            let sales = sell(stage, &case, &steps, &mut orders).await?;
+            if sales != case.sales {
+                let what = if sales > case.sales { "too many" } else { "too few" };
+                return Err(format!(
+                    "{}: {what} sales, {sales:?}, in the order {:?}",
+                    case.name, orders.current
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn sell(
+    stage: &mut Stage,
+    case: &Case,
+    steps: &[Vec<String>; 2],
+    orders: &mut Orders,
+) -> Result<[usize; 3], String> {
+    let Case { capacity, second: (name, event), .. } = *case;
+    let restock = format!(
+        "delete from ticket; delete from event; delete from coupon; insert into coupon values (1), (2);
+        insert into event values (1, {capacity}, {capacity}), (2, {capacity}, {capacity})"
+    );
+    stage.alone().write(&restock).await.unwrap();
+    let ana = Buyer { name: "ana", event: 1, capacity, seat: 1, token: 7, steps: &steps[0] };
+    let buyers = [ana, Buyer { name, event, seat: capacity, token: 8, steps: &steps[1], ..ana }];
+    let has_seat = stage.together(orders, async |who, session| buyers[who].buy(session).await).await;
+
+    // A buyer who was refused tries again, with a new lock.
+    let mut token = 8;
+    let mut alone = async |buyer: Buyer<'_>| {
+        token += 1;
+        Buyer { token, ..buyer }.buy(stage.alone()).await.map(usize::from)
+    };
+    let mut sold = 0;
+    for (buyer, has_seat) in buyers.into_iter().zip(has_seat) {
+        sold += if has_seat? { 1 } else { alone(buyer).await? };
+    }
+    Ok([
+        sold,
+        alone(Buyer { name: "cleo", ..ana }).await?,
+        alone(Buyer { name: "dan", event: 2, ..ana }).await?,
+    ])
+}
+
+#[derive(Clone, Copy)]
+struct Buyer<'a> {
+    name: &'static str,
+    event: i64,
+    capacity: i64,
+    /// For snippets in which buyers choose their seat.
+    seat: i64,
+    token: i64,
+    steps: &'a [String],
+}
+
+impl Buyer<'_> {
+    /// Returns whether the buyer got a seat.
+    async fn buy(self, mut session: Session<'_>) -> Result<bool, String> {
+        let mut values = self.values();
+        for step in self.steps {
+            session.turn().await;
+            let result = match run(&mut session, step, &mut values).await {
+                Ok(true) => continue,
+                Ok(false) => Ok(false),
+                Err(error) if REFUSALS.contains(&error_code(&error).as_str()) => Ok(false),
+                Err(error) => Err(format!("cannot run `{step}`: {error}")),
+            };
+            session.write("rollback").await.unwrap();
+            return result;
+        }
+        Ok(true)
+    }
+
+    fn values(self) -> Row {
+        let numbers =
+            [("capacity", self.capacity), ("seat", self.seat), ("token", self.token), ("quantity", 1)];
+        let ids = ["event_id", "event", "code", "1"].map(|name| (name, self.event));
+        let numbers = numbers.into_iter().chain(ids).map(|(name, number)| (name, number.to_string()));
+        let texts = [("buyer", format!("'{}'", self.name)), ("key", "'order-1'".to_owned())];
+        numbers.chain(texts).map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Returns whether the buyer continues.
+async fn run(session: &mut Session<'_>, step: &str, values: &mut Row) -> sqlx::Result<bool> {
+    let (sql, statement) = (with_values(step, values), step.rsplit("; ").next().unwrap());
+    if !statement.starts_with("select") {
+        return Ok(session.write(&sql).await? > 0 || statement == "commit");
+    }
+    for (name, value) in session.read(&sql).await?.into_iter().flatten() {
+        if matches!(&*name, "available" | "seats") && value.parse::<i64>().unwrap() <= 0 {
+            return Ok(false);
+        }
+        values.insert(format!("{name}_read"), value);
+    }
+    Ok(true)
+}
+
+/// Returns the steps between which the other buyer can act. `begin` does nothing that others can notice, so it is part of
+/// the next step.
+fn steps_of(statements: &[&str]) -> Vec<String> {
+    let mut steps = Vec::new();
+    if statements.first().is_some_and(|first| first.contains("_read")) {
+        steps.push(READ.to_owned());
+    }
+    // Even one statement is not visible at once: another buyer can act before its commit.
+    let statements = if let &[only] = statements { &["begin", only, "commit"] } else { statements };
+    let mut statements = statements.iter();
+    while let Some(&statement) = statements.next() {
+        steps.push(match statement.starts_with("begin") {
+            true => format!("{statement}; {}", statements.next().unwrap()),
+            false => statement.to_owned(),
+        });
+    }
+    steps
+}
