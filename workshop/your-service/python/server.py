@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from lock_client import LockClient, LockError
-from sales import LockLost, Shop, SoldOut
+from sales import Cancelled, LockLost, Shop, SoldOut
 
 BODY_BYTES_MAX = 4096
 TEXT_BYTES_MAX = 200
@@ -63,22 +63,30 @@ class Routes(BaseHTTPRequestHandler):
             return 413, {"error": f"send a Content-Length of at most {BODY_BYTES_MAX} bytes"}
         body = json_object(self.rfile.read(int(length)))
         route = self.command, self.path.partition("?")[0]
-        if route == ("POST", "/tickets"):
-            return self.buy(body.get("buyer"), self.headers.get("Idempotency-Key", ""))
+        if route in (("POST", "/tickets"), ("POST", "/cancel")):
+            buyer, key = body.get("buyer"), self.headers.get("Idempotency-Key", "")
+            if not (isinstance(buyer, str) and fits(buyer) and key.isascii() and fits(key)):
+                needed = 'send {"buyer": "NAME"} and an ASCII header Idempotency-Key'
+                return 400, {"error": f"{needed}, each of 1 to {TEXT_BYTES_MAX} bytes"}
+            return self.cancel(buyer, key) if route == ("POST", "/cancel") else self.buy(buyer, key)
         if route == ("POST", "/reset"):
             return self.reset(body.get("seats"))
         if route == ("GET", "/tickets"):
             return 200, self.server.shop.count()
-        return 404, {"error": "the routes are POST /tickets, GET /tickets and POST /reset"}
+        return 404, {"error": "the routes are POST /tickets, GET /tickets, POST /cancel and POST /reset"}
 
-    def buy(self, buyer: object, key: str) -> Answer:
-        if not (isinstance(buyer, str) and fits(buyer) and key.isascii() and fits(key)):
-            needed = 'send {"buyer": "NAME"} and an ASCII header Idempotency-Key'
-            return 400, {"error": f"{needed}, each of 1 to {TEXT_BYTES_MAX} bytes"}
+    def buy(self, buyer: str, key: str) -> Answer:
         try:
             return 201, {"id": self.server.shop.buy(buyer, key)}
         except SoldOut:
             return 409, {"error": "sold out"}
+        except Cancelled:
+            return 410, {"error": "this purchase was cancelled"}
+
+    def cancel(self, buyer: str, key: str) -> Answer:
+        if self.server.shop.cancel(buyer, key):
+            return 200, {"status": "cancelled"}
+        return 404, {"error": "this buyer and key have no ticket"}
 
     def reset(self, seats: object) -> Answer:
         if type(seats) is not int or not 0 <= seats <= SEATS_MAX:
@@ -105,10 +113,11 @@ def main() -> None:
     flags = argparse.ArgumentParser(description="One instance of a small ticket shop.")
     flags.add_argument("--port", type=int, required=True, help="the port on 127.0.0.1")
     flags.add_argument("--database", required=True, help="the SQLite file that all instances share")
+    flags.add_argument("--safe", action="store_true", help="let the database prevent the race; --lock includes this")
     flags.add_argument(
         "--lock",
         metavar="URLS",
-        help="the nodes of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN (default: no lock)",
+        help="the members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN (default: no lock)",
     )
     flags.add_argument(
         "--pause",
@@ -122,7 +131,7 @@ def main() -> None:
         locks = None
         if args.lock is not None:
             locks = LockClient(args.lock, token=os.environ.get("LOCK_CLIENT_TOKEN"), label=f"shop-{args.port}")
-        shop = Shop(args.database, locks, args.pause)
+        shop = Shop(args.database, locks, args.pause, args.safe)
         server = Server(("127.0.0.1", args.port), Routes)
     except (ValueError, OverflowError, OSError, sqlite3.Error) as error:
         sys.exit(f"the shop did not start: {error}")

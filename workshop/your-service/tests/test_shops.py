@@ -2,26 +2,31 @@
 
 import re
 import shutil
+import sqlite3
 import subprocess
 import sys
 from concurrent.futures import as_completed
+from contextlib import closing
 
 from servers import EXAMPLES, PATIENCE, WithServers, free_port, request, until
 
 
 class WithShop:
-    def open_shop(self, seats, lock=True, pause=(None, None)):
+    def open_shop(self, seats, lock=True, pause=(None, None), safe=False):
         self.shop_ports = {1: free_port(), 2: free_port()}
         self.shops = {}
         for (id, port), buyer in zip(self.shop_ports.items(), pause):
             flags = ["--port", port, "--database", self.folder / "shop.db", *(["--pause", buyer] if buyer else [])]
+            if safe:
+                flags += ["--safe"]
             if lock:
                 flags += ["--lock", ",".join(self.urls)]
             self.shops[id] = self.start_instance(id, flags, lock)
         if lock:
             self.start_nodes(*(id for id in self.ports if id not in self.members))
             self.leader()
-        self.reset(seats)
+        if seats is not None:
+            self.reset(seats)
 
     def reset(self, seats):
         self.assertEqual(request(self.shop_ports[1], "POST", "/reset", {"seats": seats}), (200, {"sold": 0, "free": seats}))
@@ -31,6 +36,9 @@ class WithShop:
 
     def buy(self, instance, buyer, key="key"):
         return request(self.shop_ports[instance], "POST", "/tickets", {"buyer": buyer}, {"Idempotency-Key": key})
+
+    def cancel(self, instance, buyer, key="key"):
+        return request(self.shop_ports[instance], "POST", "/cancel", {"buyer": buyer}, {"Idempotency-Key": key})
 
     def buy_until_known(self, number):
         """Repeats a purchase at both instances, as a buyer must after a 503 or without an answer."""
@@ -89,6 +97,51 @@ class ShopTests(WithShop):
         self.assertIn("No oversell", result.stdout)
         self.assertEqual(self.count(), {"sold": 10, "free": 0})
 
+    def test_loadtest_race_passes_with_the_database_alone(self):
+        self.open_shop(10, lock=False, safe=True)
+        result = self.race()
+        self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertEqual(self.count(), {"sold": 10, "free": 0})
+
+    def test_a_cancellation_returns_one_seat_and_no_late_request_takes_it(self):
+        self.open_shop(1, lock=False, safe=True)
+        self.assertEqual([self.buy(1, "ana")[0], self.buy(1, "bo")[0], self.cancel(1, "bo")[0]], [201, 409, 404])
+        answers = list(self.threads.map(self.cancel, [1, 2] * 5, ["ana"] * 10))
+        self.assertEqual(answers, [(200, {"status": "cancelled"})] * 10)
+        self.assertEqual([self.buy(2, "ana")[0], self.buy(2, "bo")[0]], [410, 409])
+        self.assertEqual(self.count(), {"sold": 0, "free": 1})
+        self.assertEqual(self.buy(2, "bo", "another key")[0], 201)
+
+    def test_a_holder_is_right_beside_a_sale_without_the_lock(self):
+        self.open_shop(1, pause=("old", None))
+        port = self.shop_ports[3] = free_port()
+        self.start_instance(3, ["--port", port, "--database", self.folder / "shop.db", "--safe"], lock=False)
+        old, _ = self.pause_holder(1, "old")
+        self.assertEqual(self.buy(3, "ana")[0], 201)
+        self.shops[1].resume()
+        self.assertEqual(old.result()[0], 409)
+        self.assertEqual(self.count(), {"sold": 1, "free": 0})
+
+    def test_a_holder_does_not_overwrite_a_cancellation(self):
+        self.open_shop(2, pause=("old", None))
+        self.assertEqual(self.buy(2, "ana")[0], 201)
+        old, _ = self.pause_holder(1, "old")
+        self.assertEqual(self.cancel(2, "ana")[0], 200)
+        self.shops[1].resume()
+        self.assertEqual(old.result()[0], 201)
+        self.assertEqual(self.count(), {"sold": 1, "free": 1})
+
+    def test_a_file_without_the_table_of_purchases_keeps_its_tickets(self):
+        with closing(sqlite3.connect(self.folder / "shop.db")) as db:
+            db.executescript("""
+                create table stock (id integer primary key, seats integer not null, token integer not null);
+                create table ticket (id integer primary key autoincrement, buyer text not null, key text not null);
+                insert into stock values (1, 0, 0); insert into ticket values (7, 'ana', 'key');""")
+        self.open_shop(None, lock=False, safe=True)
+        self.assertEqual(self.buy(1, "ana"), (201, {"id": 7}))
+        self.assertEqual(self.cancel(2, "ana")[0], 200)
+        self.assertEqual(self.count(), {"sold": 0, "free": 1})
+
     def test_without_the_lock_the_same_purchase_gets_two_tickets(self):
         self.open_shop(5, lock=False, pause=("ana", None))
         first = self.threads.submit(self.buy, 1, "ana")
@@ -136,7 +189,7 @@ class ShopTests(WithShop):
 
     def test_each_seat_is_sold_once_whichever_leader_is_killed_during_the_sale(self):
         self.open_shop(0)
-        # A plain node, and in the Rust shop also a member inside an instance.
+        # A separate member, and in the Rust shop also a member inside an instance.
         one_of_each_kind = {member in self.shops.values(): id for id, member in self.members.items()}
         for leader in one_of_each_kind.values():
             self.elect(leader)

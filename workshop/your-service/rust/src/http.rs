@@ -10,7 +10,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 
-use crate::shop::{Outcome, Shop};
+use crate::shop::{Outcome, Purchase, Shop};
 
 const BODY_BYTES_MAX: usize = 4096;
 const TEXT_BYTES_MAX: usize = 200;
@@ -21,26 +21,39 @@ type Answer = (StatusCode, Json<Value>);
 pub fn routes(shop: Shop) -> Router {
     Router::new()
         .route("/tickets", post(buy).get(count))
+        .route("/cancel", post(cancel))
         .route("/reset", post(reset))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(Arc::new(shop))
 }
 
-async fn buy(State(shop): State<Arc<Shop>>, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+async fn buy(State(shop): State<Arc<Shop>>, headers: HeaderMap, body: Bytes) -> Result<Answer, Answer> {
+    let body = serde_json::from_slice(&body).unwrap_or_default();
+    Ok(match shop.buy(purchase(&headers, &body)?).await.map_err(unknown)? {
+        Outcome::Ticket(id) => (StatusCode::CREATED, Json(json!({ "id": id }))),
+        Outcome::SoldOut => error(StatusCode::CONFLICT, "sold out"),
+        Outcome::Cancelled => error(StatusCode::GONE, "this purchase was cancelled"),
+        Outcome::LockLost => unknown("the lock was lost in each attempt"),
+    })
+}
+
+async fn cancel(State(shop): State<Arc<Shop>>, headers: HeaderMap, body: Bytes) -> Result<Answer, Answer> {
+    let body = serde_json::from_slice(&body).unwrap_or_default();
+    Ok(match shop.cancel(purchase(&headers, &body)?).await.map_err(unknown)? {
+        true => (StatusCode::OK, Json(json!({ "status": "cancelled" }))),
+        false => error(StatusCode::NOT_FOUND, "this buyer and key have no ticket"),
+    })
+}
+
+fn purchase<'a>(headers: &'a HeaderMap, body: &'a Value) -> Result<Purchase<'a>, Answer> {
     let fits = |text: &&str| (1..=TEXT_BYTES_MAX).contains(&text.len());
     let buyer = body["buyer"].as_str().filter(fits);
     let key = headers.get("Idempotency-Key").and_then(|key| key.to_str().ok()).filter(fits);
     let (Some(buyer), Some(key)) = (buyer, key) else {
         let needed = r#"send {"buyer": "NAME"} and an ASCII header Idempotency-Key"#;
-        return error(StatusCode::BAD_REQUEST, format!("{needed}, each of 1 to {TEXT_BYTES_MAX} bytes"));
+        return Err(error(StatusCode::BAD_REQUEST, format!("{needed}, each of 1 to {TEXT_BYTES_MAX} bytes")));
     };
-    match shop.buy(buyer, key).await {
-        Ok(Outcome::Ticket(id)) => (StatusCode::CREATED, Json(json!({ "id": id }))),
-        Ok(Outcome::SoldOut) => error(StatusCode::CONFLICT, "sold out"),
-        Ok(Outcome::LockLost) => unknown("the lock was lost in each attempt"),
-        Err(cause) => unknown(cause),
-    }
+    Ok(Purchase { buyer, key })
 }
 
 async fn reset(State(shop): State<Arc<Shop>>, body: Bytes) -> Answer {

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
-use crate::shop::Shop;
+use crate::shop::{Protection, Shop};
 
 /// One instance of a small ticket shop.
 #[derive(Parser)]
@@ -30,7 +30,11 @@ struct Args {
     #[arg(long)]
     database: PathBuf,
 
-    /// The nodes of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN [default: no lock]
+    /// Let the database prevent the race; --lock includes this
+    #[arg(long)]
+    safe: bool,
+
+    /// The members of the lock cluster, with commas; their token is read from LOCK_CLIENT_TOKEN [default: no lock]
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     lock: Vec<String>,
 
@@ -57,16 +61,16 @@ async fn main() -> anyhow::Result<()> {
         None => None,
     };
 
-    // The client needs the URLs of all nodes, also beside a member: only the leader grants locks.
-    let mut locks = None;
+    // The client needs the URLs of all members, also if this process hosts one: only the leader grants locks.
+    let mut protection = if args.safe { Protection::Database } else { Protection::None };
     if !args.lock.is_empty() {
         let mut config = ClientConfig::new(args.lock);
         config.label = format!("shop-{}", args.port);
         config.token = std::env::var("LOCK_CLIENT_TOKEN").ok();
-        locks = Some(LockClient::connect(config).await?);
+        protection = Protection::DatabaseAndLock(LockClient::connect(config).await?);
     }
 
-    let shop = Shop::open(&args.database, locks, args.pause).await?;
+    let shop = Shop::open(&args.database, protection, args.pause).await?;
     let listener = TcpListener::bind(("127.0.0.1", args.port)).await?;
     println!("ready http://{}", listener.local_addr()?);
     axum::serve(listener, http::routes(shop)).with_graceful_shutdown(shutdown.cancelled_owned()).await?;

@@ -1,77 +1,192 @@
-//! The purchase: it reads the stock, works, and writes the stock. Without a lock, that is a race.
+//! Purchases and cancellations, by the recipes of docs/strategies.md, and a purchase with a race to compare.
 //!
-//! The lock makes purchases take turns. The fencing token protects the stock from a holder that was paused until it
-//! lost the lock. The table `ticket` has no unique key on purpose: it would hide one of the two races.
+//! The database keeps the seats right. The lock is an addition: it makes purchases take turns for their slow work, and
+//! its fencing token refuses a holder that was paused until it lost the lock.
 
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use lock_client::{Grant, LockClient};
-use sqlx::sqlite::{SqliteConnectOptions, SqlitePool};
+use sqlx::sqlite::{SqliteConnectOptions, SqliteExecutor, SqlitePool};
 
+/// A real shop also needs the manual's constraints on `ticket`. Here they would hide the race.
 const TABLES: &str = "
-    create table if not exists stock (id integer primary key, seats integer not null, token integer not null);
+    create table if not exists stock (id integer primary key, seats integer not null check (seats >= 0), token integer not null);
     create table if not exists ticket (id integer primary key autoincrement, buyer text not null, key text not null);
-    insert or ignore into stock values (1, 0, 0);";
+    create table if not exists purchase (buyer text not null, key text not null, status text not null, primary key (buyer, key));
+    insert or ignore into stock values (1, 0, 0);
+    -- For a file that has tickets, but was made without the table `purchase`.
+    insert or ignore into purchase select buyer, key, 'sold' from ticket;";
 
 /// Longer than a session lives (5 s), so that a buyer can outwait a holder that has died.
 const LOCK_WAIT: Duration = Duration::from_secs(30);
-const ATTEMPTS: usize = 5;
+const ATTEMPTS: usize = 6;
+/// Stands for slow work between the read and the write, such as asking another service for a price.
+const WORK: Duration = Duration::from_millis(5);
 
 pub struct Shop {
     db: SqlitePool,
-    locks: Option<LockClient>,
+    protection: Protection,
     pause: Mutex<Option<String>>,
+}
+
+pub enum Protection {
+    None,
+    Database,
+    DatabaseAndLock(LockClient),
+}
+
+/// The name of a purchase.
+#[derive(Clone, Copy)]
+pub struct Purchase<'a> {
+    pub buyer: &'a str,
+    pub key: &'a str,
 }
 
 pub enum Outcome {
     Ticket(i64),
     SoldOut,
-    /// No ticket was written. Another attempt needs a new grant.
+    Cancelled,
+    /// The purchase is still open. Another attempt needs a new grant.
     LockLost,
 }
 
+/// The result of one try to decide a purchase.
+#[derive(PartialEq)]
+enum Write {
+    /// By this request, or by another copy of it.
+    Decided,
+    /// No seat is free, or the token is no longer ours.
+    Refused,
+}
+
 impl Shop {
-    pub async fn open(file: &Path, locks: Option<LockClient>, pause: Option<String>) -> anyhow::Result<Self> {
+    pub async fn open(file: &Path, protection: Protection, pause: Option<String>) -> anyhow::Result<Self> {
         let options = SqliteConnectOptions::new().filename(file).create_if_missing(true);
         let db = SqlitePool::connect_with(options.busy_timeout(Duration::from_secs(30))).await?;
         // Makes commits faster, and is stored in the file. If two instances set it at once, one gets an error.
         let _ = sqlx::raw_sql("pragma journal_mode = wal").execute(&db).await;
         sqlx::raw_sql(TABLES).execute(&db).await?;
-        Ok(Self { db, locks, pause: Mutex::new(pause) })
+        Ok(Self { db, protection, pause: Mutex::new(pause) })
     }
 
     /// Sells one seat. After an error the outcome is unknown: the buyer repeats the purchase with the same key.
-    pub async fn buy(&self, buyer: &str, key: &str) -> anyhow::Result<Outcome> {
-        let Some(locks) = &self.locks else { return self.sell(buyer, key, None).await };
+    pub async fn buy(&self, purchase: Purchase<'_>) -> anyhow::Result<Outcome> {
+        if let Protection::None = self.protection {
+            return self.sell_with_race(purchase).await;
+        }
         for _ in 0..ATTEMPTS {
+            // The answer always comes from the stored purchase, so each copy of a request gets the same one.
+            if let Some(outcome) = self.save(purchase).await? {
+                return Ok(outcome);
+            }
+            let Protection::DatabaseAndLock(locks) = &self.protection else {
+                if self.take_seat(purchase, None).await? == Write::Refused {
+                    self.refuse(purchase).await?;
+                }
+                continue;
+            };
             // Dropping the grant releases the lock: at the end of this block, after an error, or if the buyer disconnects.
             let grant = locks.acquire(&["stock".to_owned()], LOCK_WAIT).await?;
-            match self.sell(buyer, key, Some(&grant)).await? {
-                Outcome::LockLost => {}
-                outcome => return Ok(outcome),
+            if self.sell(purchase, &grant).await? == Write::Refused {
+                // A cluster that has lost its data counts from 1 again. This makes it continue above the stored token.
+                locks.raise_token_floor(
+                    sqlx::query_scalar("select token from stock").fetch_one(&self.db).await?,
+                );
             }
-            // A cluster that has lost its data counts from 1 again. This makes it continue above the stored token.
-            locks.raise_token_floor(sqlx::query_scalar("select token from stock").fetch_one(&self.db).await?);
         }
         Ok(Outcome::LockLost)
     }
 
-    /// The critical section. Without a grant, it checks nothing.
-    async fn sell(&self, buyer: &str, key: &str, grant: Option<&Grant>) -> anyhow::Result<Outcome> {
-        let token = grant.map(|grant| i64::try_from(grant.fencing_token())).transpose()?;
+    /// Saves the purchase unless it exists. Returns `None` if it is still open.
+    async fn save(&self, Purchase { buyer, key }: Purchase<'_>) -> sqlx::Result<Option<Outcome>> {
+        let insert = sqlx::query("insert into purchase values ($1, $2, 'new') on conflict do nothing");
+        insert.bind(buyer).bind(key).execute(&self.db).await?;
+        let read = sqlx::query_as(
+            "select status, id from purchase left join ticket using (buyer, key) where buyer = $1 and key = $2",
+        );
+        let (status, ticket): (String, Option<i64>) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
+        Ok(match status.as_str() {
+            "refused" => Some(Outcome::SoldOut),
+            "cancelled" => Some(Outcome::Cancelled),
+            _ => ticket.map(Outcome::Ticket),
+        })
+    }
+
+    async fn take_seat(&self, purchase: Purchase<'_>, token: Option<i64>) -> anyhow::Result<Write> {
+        self.pause_if_asked(purchase.buyer, token.unwrap_or(0))?;
+        let mut transaction = self.db.begin().await?;
+        if change_status(&mut *transaction, purchase, "new", "sold").await? {
+            // Relative to the stored value, and with its condition on the same row. So it is right beside any other writer.
+            let take = "update stock set seats = seats - 1 where id = 1 and seats >= 1 and (token = $1 or $1 is null)";
+            if sqlx::query(take).bind(token).execute(&mut *transaction).await?.rows_affected() == 0 {
+                transaction.rollback().await?;
+                return Ok(Write::Refused);
+            }
+            let insert = sqlx::query("insert into ticket (buyer, key) values ($1, $2)");
+            insert.bind(purchase.buyer).bind(purchase.key).execute(&mut *transaction).await?;
+        }
+        transaction.commit().await?;
+        Ok(Write::Decided)
+    }
+
+    /// Stores the refusal, so that a late copy of the request cannot buy a seat that comes back.
+    async fn refuse(&self, purchase: Purchase<'_>) -> sqlx::Result<()> {
+        change_status(&self.db, purchase, "new", "refused").await.map(drop)
+    }
+
+    /// The critical section.
+    async fn sell(&self, purchase: Purchase<'_>, grant: &Grant) -> anyhow::Result<Write> {
+        let token = i64::try_from(grant.fencing_token())?;
 
         // 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step 4 stored it,
         //    an earlier holder could still write between our read and our write.
-        if let Some(token) = token {
-            let claim = sqlx::query("update stock set token = $1 where id = 1 and token < $1").bind(token);
-            if claim.execute(&self.db).await?.rows_affected() == 0 {
-                return Ok(Outcome::LockLost);
-            }
+        let claim = sqlx::query("update stock set token = $1 where id = 1 and token < $1").bind(token);
+        if claim.execute(&self.db).await?.rows_affected() == 0 {
+            return Ok(Write::Refused);
         }
 
-        // 2. Read, in one statement: with a pause between two, a purchase that has just got the last seat could be refused.
+        // 2. Read. Another copy of the request may have decided while this one waited.
+        let read =
+            "select seats from stock, purchase where id = 1 and buyer = $1 and key = $2 and status = 'new'";
+        let read = sqlx::query_scalar::<_, i64>(read).bind(purchase.buyer).bind(purchase.key);
+        if let None | Some(0) = read.fetch_optional(&self.db).await? {
+            self.refuse(purchase).await?;
+            return Ok(Write::Decided);
+        }
+
+        // 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin right after it.
+        tokio::time::sleep(WORK).await;
+        if grant.is_lost() {
+            return Ok(Write::Refused);
+        }
+
+        // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
+        let write = self.take_seat(purchase, Some(token)).await?;
+        if write == Write::Refused {
+            println!("refused the late write of {:?} with token {token}", purchase.buyer);
+        }
+        Ok(write)
+    }
+
+    /// Returns whether the purchase is cancelled now. Only the request that changes the status returns the seat.
+    pub async fn cancel(&self, purchase: Purchase<'_>) -> sqlx::Result<bool> {
+        let Purchase { buyer, key } = purchase;
+        let mut transaction = self.db.begin().await?;
+        if change_status(&mut *transaction, purchase, "sold", "cancelled").await? {
+            sqlx::query("update stock set seats = seats + 1 where id = 1").execute(&mut *transaction).await?;
+            let delete = sqlx::query("delete from ticket where buyer = $1 and key = $2");
+            delete.bind(buyer).bind(key).execute(&mut *transaction).await?;
+        }
+        transaction.commit().await?;
+        let read =
+            sqlx::query("select 1 from purchase where buyer = $1 and key = $2 and status = 'cancelled'");
+        Ok(read.bind(buyer).bind(key).fetch_optional(&self.db).await?.is_some())
+    }
+
+    /// WRONG, on purpose: it trusts its read, both of the seats and of the earlier ticket.
+    async fn sell_with_race(&self, Purchase { buyer, key }: Purchase<'_>) -> anyhow::Result<Outcome> {
         let read = sqlx::query_as(
             "select (select id from ticket where buyer = $1 and key = $2), seats from stock where id = 1",
         );
@@ -82,23 +197,15 @@ impl Shop {
         if seats == 0 {
             return Ok(Outcome::SoldOut);
         }
-
-        // 3. Work. This stands for slow work between the read and the write, such as asking another service for a price.
-        tokio::time::sleep(Duration::from_millis(5)).await;
-        // This check only saves work. It protects nothing, because a pause can begin right after it.
-        if grant.is_some_and(Grant::is_lost) {
-            return Ok(Outcome::LockLost);
-        }
-        self.pause_if_asked(buyer, token.unwrap_or(0))?;
-
-        // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it, too.
+        tokio::time::sleep(WORK).await;
+        self.pause_if_asked(buyer, 0)?;
         let mut transaction = self.db.begin().await?;
-        let write = sqlx::query("update stock set seats = $1 where id = 1 and (token = $2 or $2 is null)");
-        if write.bind(seats - 1).bind(token).execute(&mut *transaction).await?.rows_affected() == 0 {
-            transaction.rollback().await?;
-            println!("refused the late write of {buyer:?} with token {}", token.unwrap_or(0));
-            return Ok(Outcome::LockLost);
-        }
+        sqlx::query("update stock set seats = $1 where id = 1")
+            .bind(seats - 1)
+            .execute(&mut *transaction)
+            .await?;
+        let save = sqlx::query("replace into purchase values ($1, $2, 'sold')");
+        save.bind(buyer).bind(key).execute(&mut *transaction).await?;
         let insert = sqlx::query("insert into ticket (buyer, key) values ($1, $2)").bind(buyer).bind(key);
         let id = insert.execute(&mut *transaction).await?.last_insert_rowid();
         transaction.commit().await?;
@@ -111,6 +218,7 @@ impl Shop {
         let update = sqlx::query("update stock set seats = $1, token = token + 1").bind(seats);
         update.execute(&mut *transaction).await?;
         sqlx::query("delete from ticket").execute(&mut *transaction).await?;
+        sqlx::query("delete from purchase where status <> 'new'").execute(&mut *transaction).await?;
         transaction.commit().await
     }
 
@@ -127,4 +235,16 @@ impl Shop {
         }
         Ok(())
     }
+}
+
+/// Returns `false` if the purchase has another status than `old`.
+async fn change_status(
+    db: impl SqliteExecutor<'_>,
+    purchase: Purchase<'_>,
+    old: &str,
+    new: &str,
+) -> sqlx::Result<bool> {
+    let change = sqlx::query("update purchase set status = $1 where buyer = $2 and key = $3 and status = $4");
+    Ok(change.bind(new).bind(purchase.buyer).bind(purchase.key).bind(old).execute(db).await?.rows_affected()
+        == 1)
 }
