@@ -3,7 +3,7 @@
 #
 #   export COMPOSE_FILE=docker-compose.yml:docker-compose.separate.yml
 #   docker compose up -d --build --wait
-#   docker compose kill lock-1               stops one lock node, and no service
+#   docker compose kill lock-1               stops one member of the lock cluster, and no service
 services:
   lock-1:
     scale: 1

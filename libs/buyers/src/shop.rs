@@ -247,7 +247,7 @@ impl Shop {
         self.request(Method::GET, "/healthz").timeout(TIMEOUT).send().await.is_err()
     }
 
-    /// Returns the services and the lock nodes, as the front door has last seen them.
+    /// Returns the services and the members of the lock cluster, as the front door has last seen them.
     pub async fn topology(&self) -> Result<Value, ShopError> {
         self.get("reading the instances", "/v1/topology").await
     }

@@ -80,7 +80,7 @@ impl ServiceArgs {
 /// How to reach the lock cluster.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LockArgs {
-    /// Client URLs of the lock nodes, comma-separated
+    /// Client URLs of the lock cluster's members, comma-separated
     #[arg(
         long,
         env = "LOCK_URLS",

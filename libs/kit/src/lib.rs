@@ -1,4 +1,4 @@
-//! What the lock nodes and the services of the shop have in common: how they respond, call each other, start and stop.
+//! What the lock cluster and the services of the shop have in common: how they respond, call each other, start and stop.
 //! No SQL, no business rules.
 //!
 //! | module | what it does |

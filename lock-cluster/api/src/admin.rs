@@ -87,7 +87,7 @@ pub struct Broken {
     pub names: Vec<String>,
 }
 
-/// What a node is in the cluster.
+/// The role of a member in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -105,14 +105,14 @@ pub enum Role {
     Stopped,
 }
 
-/// How one node sees the cluster.
+/// How one member sees the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
-    /// The node that answers.
+    /// The member that answers.
     pub id: u64,
-    /// The cluster that it belongs to; null until the node has received some of its log.
+    /// The cluster that it belongs to; null until the member has received some of its log.
     pub cluster_id: Option<Uuid>,
-    /// The role of the node that answers.
+    /// The role of the member that answers.
     pub role: Role,
     /// The highest Raft term that it has seen.
     pub term: u64,
@@ -130,7 +130,7 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Whether a change of members is in progress. It needs a majority of the new voters, and may need one of the old.
     pub changing_members: bool,
-    /// The progress of the other members; empty unless this node leads.
+    /// The progress of the other members; empty unless this member leads.
     pub replication: Vec<Replication>,
     /// Open sessions.
     pub sessions: usize,
@@ -142,20 +142,20 @@ pub struct ClusterStatus {
     pub waiters: usize,
     /// Cluster time as of the last applied command, in ms since the cluster was founded.
     pub cluster_time_ms: u64,
-    /// Requests at this node that wait for a lock.
+    /// Requests at this member that wait for a lock.
     pub requests_waiting: usize,
-    /// Commands at this node that wait to be put into the log.
+    /// Commands at this member that wait to be put into the log.
     pub commands_queued: usize,
 }
 
-/// How a node sees the cluster, where the node runs, and how far away the other members are.
+/// How a member sees the cluster, where it runs, and how far away the other members are.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct NodeStatus {
     /// Its view of the cluster.
     #[serde(flatten)]
     pub status: ClusterStatus,
-    /// The program that hosts this node; null if none has given its name.
+    /// The program that hosts this member; null if none has given its name.
     #[schema(example = "inventory-1")]
     pub hosted_by: Option<String>,
     /// Its last round trip to each other member that answers. It measures them once a second.

@@ -1,4 +1,4 @@
-//! What clients and nodes of the lock cluster send to each other.
+//! What clients and members of the lock cluster send to each other.
 //!
 //! * [`Call`] and [`Done`]: the five calls of a session, and their answers.
 //! * [`Problem`]: why a request was not carried out.
@@ -9,7 +9,7 @@
 //!
 //! # The pipe's protocol
 //!
-//! A pipe begins as a request to a node's client port:
+//! A pipe begins as a request to a member's client port:
 //!
 //! ```text
 //! GET /v1/pipe HTTP/1.1
@@ -17,11 +17,11 @@
 //! Upgrade: lock-pipe/5
 //! ```
 //!
-//! The node answers 101, and the connection is a pipe from then on. Both ends send *frames*: a length in four bytes,
+//! The member answers 101, and the connection is a pipe from then on. Both ends send *frames*: a length in four bytes,
 //! little-endian, then that many bytes. A frame holds one [`Request`] or one [`Response`], in [postcard]'s encoding
 //! (below). Answers come in any order; the `id` says to which call an answer belongs.
 //!
-//! An empty frame asks for an empty frame, so that a client can see that the node is alive. A node closes the
+//! An empty frame asks for an empty frame, so that a client can see that the member is alive. A member closes the
 //! connection of a client that has sent nothing for [`SILENCE_MAX`] (it checks that often, so it may take twice as long).
 //!
 //! With the header `Prefer: batching-delay` (RFC 7240), the leader may delay a call, to put it into the log entry of a later one:
@@ -29,7 +29,7 @@
 //! * a release for up to 20 ms, unless a request waits for its lock. It is answered only when the lock is free.
 //! * an acquire for up to 5 ms, while any lock of the cluster has waiters.
 //!
-//! A node may ignore this header.
+//! A member may ignore this header.
 //!
 //! [postcard]: https://postcard.jamesmunns.com/wire-format
 //!
@@ -44,8 +44,8 @@
 //! # Rules
 //!
 //! * The client chooses the `id` of a call, and may use it again after the answer.
-//! * The node closes the connection after a frame that is too long ([`REQUEST_BYTES_MAX`]) or unreadable.
-//! * When the connection ends, the node gives up all acquires that have no answer yet, as it does when a client of the
+//! * The member closes the connection after a frame that is too long ([`REQUEST_BYTES_MAX`]) or unreadable.
+//! * When the connection ends, the member gives up all acquires that have no answer yet, as it does when a client of the
 //!   HTTP API disconnects. To give up a single acquire, send a release.
 //! * A client that got no answer does not know the outcome. It repeats the call with the same session and acquire id,
 //!   over any connection, and gets the same answer.

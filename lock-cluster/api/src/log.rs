@@ -1,12 +1,12 @@
-//! The end of one node's log, for people to read. It contains no session ids, because they are secrets.
+//! The end of one member's log, for people to read. It contains no session ids, because they are secrets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The last entries of one node's log.
+/// The last entries of one member's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogTail {
-    /// The node that answers.
+    /// The member that answers.
     pub id: u64,
     /// Index of the last entry in its log.
     pub last_index: Option<u64>,
@@ -21,7 +21,7 @@ pub struct LoggedEntry {
     pub index: u64,
     /// The term of the leader that has written it.
     pub term: u64,
-    /// Whether this node knows that the entry is committed. Until then, another leader can replace it.
+    /// Whether this member knows that the entry is committed. Until then, another leader can replace it.
     pub committed: bool,
     /// One of its actions, if possible not a release. Null if it changes no lock, as keep-alives and health checks do.
     pub action: Option<LoggedAction>,

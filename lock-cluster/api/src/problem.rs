@@ -15,11 +15,11 @@ pub struct Problem {
     pub reason: Reason,
     /// The same for people.
     pub detail: String,
-    /// The node to ask instead, with [`Reason::NotLeader`].
+    /// The member to ask instead, with [`Reason::NotLeader`].
     pub leader: Option<Leader>,
 }
 
-/// The node that leads.
+/// The member that leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leader {
     /// Its member id.
@@ -34,15 +34,15 @@ pub struct Leader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reason {
-    /// Another node leads: ask that one.
+    /// Another member leads: ask that one.
     NotLeader,
     /// No leader is known: an election is in progress, or a majority of the members is missing.
     NoLeader,
-    /// The node has too many requests. Nothing was done.
+    /// The member has too many requests. Nothing was done.
     Overloaded,
     /// The command may have been carried out, or may still be. Repeat it with the same ids.
     OutcomeUnknown,
-    /// The node is stopping. Ask another one with the same ids.
+    /// The member is stopping. Ask another one with the same ids.
     ShuttingDown,
     /// The session has ended, or never existed.
     SessionExpired,
@@ -84,11 +84,11 @@ pub enum Reason {
     InvalidRequest,
     /// The request needs a token.
     Unauthorized,
-    /// The node was started without an administrator's token.
+    /// The member was started without an administrator's token.
     AdminDisabled,
-    /// An error inside the node. Its log says more.
+    /// An error inside the member. Its log says more.
     Internal,
-    /// An answer that is not from a node, for example from a proxy.
+    /// An answer that is not from a member, for example from a proxy.
     Other,
 }
 
@@ -151,9 +151,9 @@ impl Problem {
         Self { reason, detail: detail.into(), leader: None }
     }
 
-    /// `leader` leads, not the node that was asked.
+    /// `leader` leads, not the member that was asked.
     pub fn not_leader(leader: Leader) -> Self {
-        let detail = format!("node {} leads; ask it", leader.id);
+        let detail = format!("member {} leads; ask it", leader.id);
         Self { leader: Some(leader), ..Self::new(Reason::NotLeader, detail) }
     }
 }
@@ -167,11 +167,11 @@ impl From<Reason> for Problem {
             }
             Reason::Overloaded => "too many requests are waiting; nothing was done for this one",
             Reason::OutcomeUnknown => "the command may have been carried out; repeat it with the same ids",
-            Reason::ShuttingDown => "this node is stopping; ask another one with the same ids",
+            Reason::ShuttingDown => "this member is stopping; ask another one with the same ids",
             Reason::LockHeld => "another session holds the lock, or waits for it",
             Reason::LockWaitTimeout => "the lock was not granted in time; the acquisition is over",
             Reason::LastMember => "the last voter cannot be removed",
-            Reason::Internal => "something went wrong in this node; its log says more",
+            Reason::Internal => "something went wrong in this member; its log says more",
             _ => "",
         };
         Self::new(reason, detail)

@@ -17,7 +17,7 @@ pub struct Request {
     pub call: Call,
 }
 
-/// A frame from the node.
+/// A frame from the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
     /// The id of the call.

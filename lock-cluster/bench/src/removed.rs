@@ -7,7 +7,7 @@ pub(crate) fn explain(error: clap::Error) -> clap::Error {
     let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
     let instead = match argument.as_str() {
         "sessions" => "use --clients; each client has its own session",
-        "names" | "steady" => "use --rounds and --measure-ms for a long run, and watch the nodes with top",
+        "names" | "steady" => "use --rounds and --measure-ms for a long run, and watch the members with top",
         "--warm-up-ms" => "the warm-up is a third of --measure-ms",
         "--shared" | "--ttl-seconds" => {
             "each client has its own session with a fixed time to live; use --clients"

@@ -19,7 +19,7 @@ use crate::transport::{Answered, Transport};
 
 /// How long after its wait an acquire still looks for an answer: two elections of a busy cluster.
 const ANSWER_GRACE: Duration = Duration::from_secs(4);
-/// How long after its wait an acquire also asks the next node.
+/// How long after its wait an acquire also asks the next member.
 const ACQUIRE_GRACE: Duration = Duration::from_millis(2_500);
 
 /// A client of the lock cluster. Clones share one session.
@@ -62,7 +62,7 @@ impl LockClient {
     ///
     /// # Errors
     /// [`LockError::Held`] or [`LockError::WaitTimeout`] if another session holds one of the locks;
-    /// [`LockError::Unavailable`] if no node answered; [`LockError::Invalid`] if the names or the wait are out of range.
+    /// [`LockError::Unavailable`] if no member answered; [`LockError::Invalid`] if the names or the wait are out of range.
     pub async fn acquire(&self, names: &[String], wait: Duration) -> Result<Grant, LockError> {
         self.acquire_traced(names, wait, None).await
     }

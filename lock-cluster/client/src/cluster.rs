@@ -15,9 +15,9 @@ use crate::link::Reply;
 use crate::rules::NodeUrl;
 use crate::transport::{Transport, read_problem, root_cause};
 
-/// How long a node may take for its status: a new connection and a request on the slowest network.
+/// How long a member may take for its status: a new connection and a request on the slowest network.
 const STATUS_MAX: Duration = Duration::from_secs(5);
-/// When the next node is asked, too, and how long nodes are asked altogether.
+/// When the next member is asked, too, and how long members are asked altogether.
 const ASK: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
 /// The same for a change of members: a new voter has to receive the log first.
 const CHANGE_MEMBERS: [Duration; 2] = [Duration::from_secs(50), Duration::from_secs(60)];
@@ -39,12 +39,12 @@ impl ClusterClient {
         Ok(Self { urls: transport.nodes(), transport })
     }
 
-    /// Returns the URLs of the configured nodes.
+    /// Returns the URLs of the configured members.
     pub fn urls(&self) -> impl Iterator<Item = &str> {
         self.urls.iter().map(|url| &**url)
     }
 
-    /// Returns how one node sees itself and the cluster.
+    /// Returns how one member sees itself and the cluster.
     ///
     /// # Errors
     /// [`LockError::Unavailable`] if it does not answer.
@@ -52,7 +52,7 @@ impl ClusterClient {
         Ok(self.node_status_of(url).await?.status)
     }
 
-    /// Returns the same as [`ClusterClient::status_of`], with the node's host and its round trips.
+    /// Returns the same as [`ClusterClient::status_of`], with the member's host and its round trips.
     ///
     /// # Errors
     /// [`LockError::Unavailable`] if it does not answer.

@@ -6,12 +6,12 @@ use std::time::Duration;
 /// How to reach the cluster, and how this process appears in it.
 #[derive(Clone)]
 pub struct ClientConfig {
-    /// Base URLs of the nodes' client ports, for example `http://127.0.0.1:8501`. One is enough; all are better.
+    /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough; all are better.
     pub urls: Vec<String>,
     /// How long the session outlives this process (0.5 s to 300 s). It is kept alive every third of this time.
     ///
     /// A lock survives a change of leader if the other two thirds cover the election and the search for the
-    /// new leader. With far nodes, choose at least 5 s and at least 30 round trips: 10 s for 300 ms.
+    /// new leader. With far members, choose at least 5 s and at least 30 round trips: 10 s for 300 ms.
     pub ttl: Duration,
     /// The name of this client for people who look at the cluster: at most 128 bytes.
     pub label: String,

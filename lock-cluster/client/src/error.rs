@@ -11,10 +11,10 @@ pub enum LockError {
     /// The lock was not granted within the wait. Nothing of the attempt remains.
     #[error("the lock was not granted in time")]
     WaitTimeout,
-    /// No node gave an answer before the deadline. The attempt is given up in the background.
+    /// No member gave an answer before the deadline. The attempt is given up in the background.
     #[error("the lock cluster did not answer: {detail}")]
     Unavailable {
-        /// What the last node answered, or why it could not be reached.
+        /// What the last member answered, or why it could not be reached.
         detail: String,
     },
     /// The session has ended. Another client may hold the locks that it held.

@@ -22,8 +22,8 @@
 //! * **A loss is reported before the cluster grants the lock to another client.** The client counts the time to live from
 //!   before it sent the last successful keep-alive; the cluster counts from its arrival.
 //! * **A missing answer is an unknown outcome.** The client repeats the call with the same id, at the leader or at another
-//!   node, until the caller's deadline. The cluster remembers its answers.
-//! * **A late answer counts.** While the client asks other nodes, it still listens to a slow one. So a far
+//!   member, until the caller's deadline. The cluster remembers its answers.
+//! * **A late answer counts.** While the client asks other members, it still listens to a slow one. So a far
 //!   cluster needs no setting, only enough time: see [`ClientConfig::ttl`].
 //! * **Nothing remains.** An acquire that is dropped or times out is released in the background, and so is a dropped
 //!   [`Grant`].

@@ -1,7 +1,7 @@
-//! [`Link`]: the pipe to one node, from the moment when a call first needs it.
+//! [`Link`]: the pipe to one member, from the moment when a call first needs it.
 //!
-//! A new pipe costs two round trips, and more with TLS. Until then, a far node looks like a missing one.
-//! So the calls wait only briefly, and then ask other nodes. A task continues to open the pipe, and a later
+//! A new pipe costs two round trips, and more with TLS. Until then, a far member looks like a missing one.
+//! So the calls wait only briefly, and then ask other members. A task continues to open the pipe, and a later
 //! try uses it.
 
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::pipe::Pipe;
 
-/// The reply of one node: its answer, or why there is none.
+/// The reply of one member: its answer, or why there is none.
 pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
 /// Calls wait for a new pipe until it is this old, so a missing machine does not use up their time.
 const WAIT_MAX: Duration = Duration::from_millis(800);
-/// When the task gives up: after four round trips of the slowest network that the nodes support.
+/// When the task gives up: after four round trips of the slowest network that the members support.
 const OPEN_MAX: Duration = Duration::from_secs(8);
 const TOO_SLOW: &str = "no connection in time";
 
@@ -28,7 +28,7 @@ const TOO_SLOW: &str = "no connection in time";
 pub(crate) struct Link {
     opened: Arc<SetOnce<Reply<Pipe>>>,
     wait_until: Instant,
-    /// Why the node rejected the previous link. The rejection of a far node arrives when no call waits.
+    /// Why the member rejected the previous link. The rejection of a far member arrives when no call waits.
     rejection: Option<Problem>,
     task: AbortOnDropHandle<()>,
 }

@@ -1,9 +1,9 @@
-//! One connection to a node, shared by all calls of a client.
+//! One connection to a member, shared by all calls of a client.
 //!
 //! A task owns the connection. It writes the calls that have come together with one write, and passes each answer to its
 //! caller. When the connection ends, the callers in progress get no answer; what became of their calls is then unknown.
 //!
-//! A node that is frozen or unreachable neither answers nor closes the connection. So a node that has calls to answer and
+//! A member that is frozen or unreachable neither answers nor closes the connection. So a member that has calls to answer and
 //! is silent gets an empty frame, which it has to return. If that does not come back within a second, the keep-alive task
 //! is notified and looks for another leader. The connection itself is closed much later, because the waits over it lose
 //! their place in the queue with it.
@@ -29,14 +29,14 @@ const READ_BYTES: usize = 16 << 10;
 const QUEUE_MAX: usize = 1_024;
 /// Bytes that wait to be written before no more calls are taken from the queue.
 const OUT_BYTES_MAX: usize = 256 << 10;
-/// How often the connection checks whether the node still talks.
+/// How often the connection checks whether the member still talks.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// The connection is closed after so many checks without a word from a node that has calls to answer.
+/// The connection is closed after so many checks without a word from a member that has calls to answer.
 const SILENT_CHECKS_MAX: u32 = 9;
 
 type Queued = (Call, oneshot::Sender<Answer>);
 
-/// A connection to a node. It is closed when this is dropped.
+/// A connection to a member. It is closed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     calls: mpsc::Sender<Queued>,
@@ -44,7 +44,7 @@ pub(crate) struct Pipe {
 }
 
 impl Pipe {
-    /// Uses a connection that was upgraded. `silence` is notified while the node does not return the empty frame.
+    /// Uses a connection that was upgraded. `silence` is notified while the member does not return the empty frame.
     pub(crate) fn new(
         io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         silence: Arc<Notify>,
@@ -52,7 +52,7 @@ impl Pipe {
         let (calls, queue) = mpsc::channel(QUEUE_MAX);
         let task = tokio::spawn(async move {
             if let Err(error) = run(io, queue, &silence).await {
-                tracing::debug!(%error, "a connection to a lock node has ended");
+                tracing::debug!(%error, "a connection to a member of the lock cluster has ended");
             }
         });
         Self { calls, _task: AbortOnDropHandle::new(task) }
@@ -84,7 +84,7 @@ async fn run(
     let mut last_id = 0;
     let mut checks = interval_at(Instant::now() + CHECK_EVERY, CHECK_EVERY);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Checks since the node was last heard: while it had calls to answer, and altogether.
+    // Checks since the member was last heard: while it had calls to answer, and altogether.
     let (mut silent_checks, mut idle_checks) = (0, 0);
     let timed_out = |what: &str| Err(io::Error::new(io::ErrorKind::TimedOut, what));
     loop {
@@ -113,12 +113,12 @@ async fn run(
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 bytes => deadline.wrote(bytes),
             },
-            () = sleep_until(write_until), if !out.is_empty() => return timed_out("the node does not read"),
+            () = sleep_until(write_until), if !out.is_empty() => return timed_out("the member does not read"),
             _ = checks.tick() => {
                 silent_checks = if callers.is_empty() { 0 } else { silent_checks + 1 };
                 idle_checks += 1;
                 if silent_checks > SILENT_CHECKS_MAX {
-                    return timed_out("the node does not answer");
+                    return timed_out("the member does not answer");
                 }
                 if silent_checks > 1 {
                     silence.notify_waiters();

@@ -16,7 +16,7 @@ use crate::clock;
 use crate::rules;
 use crate::transport::{Answered, Transport};
 
-/// When a keep-alive also asks the next node: after a quarter of the time to live, within these limits.
+/// When a keep-alive also asks the next member: after a quarter of the time to live, within these limits.
 const KEEP_ALIVE_MIN: Duration = Duration::from_millis(250);
 const KEEP_ALIVE_MAX: Duration = Duration::from_millis(1_500);
 /// How much longer than a keep-alive a close may take. Without an answer, the session expires.
@@ -106,7 +106,7 @@ impl Session {
         loop {
             tokio::select! {
                 () = self.keep_alive_is_due() => {}
-                // Calls that wait for this node cannot ask another one. The keep-alive can, and finds the leader for them.
+                // Calls that wait for this member cannot ask another one. The keep-alive can, and finds the leader for them.
                 () = transport.silence() => {}
             }
             if self.look(rules::Session::is_finished) {

@@ -19,7 +19,7 @@ use crate::rules;
 use crate::session::{self, Session};
 use crate::transport::{Answered, Transport};
 
-/// When an open also asks the next node.
+/// When an open also asks the next member.
 const OPEN_MAX: Duration = Duration::from_millis(1_500);
 /// How long an open continues after the deadline of its caller. Otherwise callers with short deadlines, such
 /// as checks of readiness, would never get a session from a far cluster.
@@ -146,7 +146,7 @@ async fn open_session(
         () = unwanted => return Err(shared.no_session()),
     };
     let Done::Opened(opened) = answer? else {
-        return Err(LockError::unavailable("a node sent the answer to another call"));
+        return Err(LockError::unavailable("a member sent the answer to another call"));
     };
     let session = Arc::new(Session::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
     shared.spawn(session::run(session.clone(), shared.transport.clone(), shared.closing.clone()));

@@ -1,10 +1,10 @@
-//! Sends requests to the nodes: the calls of a session over pipes (see [`lock_api`]), everything else as JSON over HTTP.
+//! Sends requests to the members: the calls of a session over pipes (see [`lock_api`]), everything else as JSON over HTTP.
 //!
-//! [`Route`] decides which node is asked and when. A waiting acquire cannot be interrupted to check whether its node is
+//! [`Route`] decides which member is asked and when. A waiting acquire cannot be interrupted to check whether its member is
 //! alive, because it would lose its place in the queue. Instead it moves on when another call, usually the
 //! keep-alive, finds a new leader.
 //!
-//! The time of a try only decides when the next node is asked. It ends neither the try ([`Tries`]) nor a
+//! The time of a try only decides when the next member is asked. It ends neither the try ([`Tries`]) nor a
 //! connection that is being opened ([`Link`]). So the same times work at any distance.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use crate::pipe::Pipe;
 use crate::rules::{NodeUrl, Nodes, Route};
 use crate::tries::Tries;
 
-/// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the nodes support.
+/// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 /// How a call has ended.
@@ -41,7 +41,7 @@ pub(crate) struct Answered {
     pub(crate) sent_at: Duration,
 }
 
-/// The nodes and the connections to them.
+/// The members and the connections to them.
 #[derive(Debug)]
 pub(crate) struct Transport {
     http: Client,
@@ -58,7 +58,7 @@ impl Transport {
     pub(crate) fn new(config: &ClientConfig) -> Result<Self, LockError> {
         let urls: Vec<NodeUrl> = config.urls.iter().map(|url| node_url(url)).collect::<Result<_, _>>()?;
         if urls.is_empty() {
-            return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one node"));
+            return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
         let builder = || Client::builder().tcp_nodelay(true).no_proxy().connect_timeout(CONNECT_MAX);
         // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
@@ -75,7 +75,7 @@ impl Transport {
         })
     }
 
-    /// Allows each node to delay the calls of this client.
+    /// Allows each member to delay the calls of this client.
     pub(crate) fn with_batching_delay(self) -> Self {
         Self { has_batching_delay: true, ..self }
     }
@@ -110,7 +110,7 @@ impl Transport {
         Ok(Answered { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
     }
 
-    /// Asks one node after the other until there is an answer or the deadline has passed. The `bool` says
+    /// Asks one member after the other until there is an answer or the deadline has passed. The `bool` says
     /// whether another try may have been carried out.
     pub(crate) async fn ask_nodes<T, F: Future<Output = Reply<T>>>(
         &self,
@@ -153,7 +153,7 @@ impl Transport {
         Err(LockError::unavailable(failure.as_deref().unwrap_or("there was no time to ask")))
     }
 
-    /// A request to one node.
+    /// A request to one member.
     pub(crate) fn request(&self, method: Method, url: &str) -> RequestBuilder {
         let request = self.http.request(method, url);
         match &self.token {
@@ -162,7 +162,7 @@ impl Transport {
         }
     }
 
-    /// Completes when a node that has calls to answer does not react.
+    /// Completes when a member that has calls to answer does not react.
     pub(crate) async fn silence(&self) {
         self.silence.notified().await;
     }
@@ -209,7 +209,7 @@ impl Transport {
                     let connection = response.upgrade().await.map_err(root_cause)?;
                     Ok(Ok(Pipe::new(connection, silence)))
                 }
-                // All nodes have the same token.
+                // All members have the same token.
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
                 _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
             }
@@ -217,18 +217,18 @@ impl Transport {
     }
 }
 
-/// Reads the URL of a node. `HOST:PORT` needs no scheme.
+/// Reads the URL of a member. `HOST:PORT` needs no scheme.
 fn node_url(text: &str) -> Result<NodeUrl, LockError> {
     let text = text.trim().trim_end_matches('/');
     let lacks_scheme = text.contains(':') && !text.contains("://");
     let url = if lacks_scheme { format!("http://{text}") } else { text.to_owned() };
     match reqwest::Url::parse(&url) {
         Ok(parsed) if matches!(parsed.scheme(), "http" | "https") => Ok(url.into()),
-        _ => Err(LockError::invalid("bad-url", "the URL of a lock node is written http://HOST:PORT")),
+        _ => Err(LockError::invalid("bad-url", "the URL of a member is written http://HOST:PORT")),
     }
 }
 
-/// Waits for the news that a node other than `node` leads.
+/// Waits for the news that a member other than `node` leads.
 async fn other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
     while nodes.changed().await.is_ok() {
         if nodes.borrow_and_update().leader().is_some_and(|leader| **leader != *node) {

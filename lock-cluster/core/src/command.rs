@@ -1,4 +1,4 @@
-//! The commands that change the state. The leader writes them to the log, and every node applies them in the
+//! The commands that change the state. The leader writes them to the log, and every member applies them in the
 //! same order.
 
 use serde::{Deserialize, Serialize};
@@ -35,7 +35,7 @@ pub enum Command {
         wait: WaitMs,
         delivery: Delivery,
     },
-    /// A node gives up a request because its client has disconnected. See [`Delivery`].
+    /// A member gives up a request because its client has disconnected. See [`Delivery`].
     Abandon { session_id: SessionId, acquire_id: AcquireId, delivery: Delivery },
     /// The client releases its locks, or stops waiting for them.
     Release { session_id: SessionId, acquire_id: AcquireId },

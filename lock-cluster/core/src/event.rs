@@ -1,6 +1,6 @@
-//! What happened while a command was applied. Nodes use the events to wake waiting requests.
+//! What happened while a command was applied. Members use the events to wake waiting requests.
 //!
-//! All nodes compute the same events in the same order: first the ended locks and waits, then the new grants.
+//! All members compute the same events in the same order: first the ended locks and waits, then the new grants.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ pub enum EndReason {
     Held,
     /// The longest wait that the client allowed has passed.
     TimedOut,
-    /// The client disconnected, and the node gave up the request.
+    /// The client disconnected, and the member gave up the request.
     Abandoned,
     /// The client released the locks, or does not want them any more.
     Released,

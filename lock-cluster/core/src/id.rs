@@ -1,7 +1,7 @@
 //! The ids of sessions and requests, and the fencing token.
 //!
 //! The client chooses all ids that it uses in a repeated request. So the state recognises the second request,
-//! also if it arrives over another node or after an election, and sends the first answer again.
+//! also if it arrives over another member or after an election, and sends the first answer again.
 
 use std::str::FromStr;
 
@@ -53,17 +53,17 @@ impl AcquireId {
     }
 }
 
-/// One arrival of a request for locks at a node. The node chooses a random number for it.
+/// One arrival of a request for locks at a member. The member chooses a random number for it.
 ///
 /// If a client sends a request twice, the two have the same [`AcquireId`] and different deliveries. When a
-/// client disconnects, its node sends [`Command::Abandon`](crate::Command::Abandon) for its own delivery
-/// only. The client may have sent the request again to another node and got the lock there. So the request
+/// client disconnects, its member sends [`Command::Abandon`](crate::Command::Abandon) for its own delivery
+/// only. The client may have sent the request again to another member and got the lock there. So the request
 /// ends only when all its deliveries are abandoned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Delivery(u64);
 
 impl Delivery {
-    /// Creates a delivery from the node's random number.
+    /// Creates a delivery from the member's random number.
     pub const fn new(id: u64) -> Self {
         Self(id)
     }

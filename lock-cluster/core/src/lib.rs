@@ -2,7 +2,7 @@
 //!
 //! [`LockState::apply`] takes one [`Command`] and the time at which it happens. It changes the state and
 //! returns a [`Reply`] for the client and the [`Event`]s that the command caused. The same commands in the
-//! same order always lead to the same state. This is all that Raft needs to replicate the locks: every node
+//! same order always lead to the same state. This is all that Raft needs to replicate the locks: every member
 //! applies the same log.
 //!
 //! ```

@@ -76,7 +76,7 @@ impl<'de, const MIN: usize, const MAX: usize> Deserialize<'de> for Text<MIN, MAX
     }
 }
 
-/// Reads a text without a `String` in between: each node reads every name, so this saves many allocations.
+/// Reads a text without a `String` in between: each member reads every name, so this saves many allocations.
 struct Reader<const MIN: usize, const MAX: usize>;
 
 impl<const MIN: usize, const MAX: usize> Visitor<'_> for Reader<MIN, MAX> {

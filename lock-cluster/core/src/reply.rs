@@ -1,4 +1,4 @@
-//! The answers to commands. All nodes compute the same answers, also when they refuse a command.
+//! The answers to commands. All members compute the same answers, also when they refuse a command.
 
 use serde::{Deserialize, Serialize};
 

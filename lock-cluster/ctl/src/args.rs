@@ -36,7 +36,7 @@ Exit codes:
 /// The cluster, and the token for it.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct ClusterArgs {
-    /// Base URLs of the nodes' client ports
+    /// Base URLs of the members' client ports
     #[arg(
         long = "url",
         global = true,
@@ -49,7 +49,7 @@ pub(crate) struct ClusterArgs {
     /// File with the bearer token for administrative calls (else the environment variable LOCK_ADMIN_TOKEN)
     #[arg(long, global = true, env = "LOCK_ADMIN_TOKEN_FILE")]
     token_file: Option<PathBuf>,
-    /// File with the bearer token of clients, if the nodes need one (else the environment variable LOCK_CLIENT_TOKEN); an
+    /// File with the bearer token of clients, if the members need one (else the environment variable LOCK_CLIENT_TOKEN); an
     /// administrator's token works, too
     #[arg(long, global = true, env = "LOCK_CLIENT_TOKEN_FILE")]
     client_token_file: Option<PathBuf>,
@@ -173,7 +173,7 @@ pub(crate) struct LockArgs {
 }
 
 impl ClusterArgs {
-    /// The administrator's token if there is one, because the nodes also accept it from clients.
+    /// The administrator's token if there is one, because the members also accept it from clients.
     pub(crate) fn client_config(&self) -> anyhow::Result<ClientConfig> {
         let mut config = ClientConfig::new(&self.urls);
         config.token = match token(self.token_file.as_deref(), "LOCK_ADMIN_TOKEN")? {

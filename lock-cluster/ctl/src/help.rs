@@ -2,7 +2,7 @@
 
 use kit_output::{Help, Summary};
 
-const URL: (&str, &str) = ("--url URLS", "The nodes [default: ports 8501 to 8503 here]");
+const URL: (&str, &str) = ("--url URLS", "The members [default: ports 8501 to 8503 here]");
 const JSON: (&str, &str) = ("--json", "Print JSON instead of tables");
 const TOKEN: (&str, &str) = ("--token-file FILE", "File with the administrator's token");
 

@@ -120,20 +120,20 @@ fn role(view: &ClusterStatus) -> String {
     }
 }
 
-/// The beginning of the cluster's id, which is enough to compare two nodes.
+/// The beginning of the cluster's id, which is enough to compare two members.
 fn cluster(status: &ClusterStatus) -> String {
     let id = status.cluster_id.map(|id| id.to_string());
     id.map_or_else(|| "-".to_owned(), |id| id.chars().take(8).collect())
 }
 
-/// The view of each node, in the order of the URLs.
+/// The view of each member, in the order of the URLs.
 async fn ask_all(cluster: &ClusterClient) -> Answers {
     join_all(cluster.urls().map(async |url| (without_password(url), cluster.node_status_of(url).await))).await
 }
 
-/// The leader's view if it answers, because it knows the progress of the others; or another node's.
+/// The leader's view if it answers, because it knows the progress of the others; or another member's.
 pub(crate) async fn best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
-    let mut best = Err(LockError::Unavailable { detail: "no node was asked".to_owned() });
+    let mut best = Err(LockError::Unavailable { detail: "no member was asked".to_owned() });
     for (_, answer) in ask_all(cluster).await {
         match answer.map(|node| node.status) {
             Ok(status) if leads(&status) => return Ok(status),

@@ -1,10 +1,10 @@
-//! A lock service inside your own program: one node, no other process, nothing to set up.
+//! A lock service inside your own program: one member, no other process, nothing to set up.
 //!
 //! ```text
 //! cargo run -p lock-node --example lone_node
 //! ```
 //!
-//! A lone node survives its own crashes, as every grant is on its disk before it is answered. It does not survive its
+//! A lone member survives its own crashes, as every grant is on its disk before it is answered. It does not survive its
 //! machine: for that there are three (`three_in_one_process`, or one in each of three programs).
 #![allow(clippy::print_stdout, reason = "an example")]
 

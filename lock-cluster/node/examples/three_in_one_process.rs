@@ -1,4 +1,4 @@
-//! Three nodes in one process: a whole cluster to try things on, here by taking its leader away.
+//! Three members in one process: a whole cluster to try things on, here by taking its leader away.
 //!
 //! ```text
 //! cargo run -p lock-node --example three_in_one_process
@@ -34,12 +34,12 @@ pub(crate) async fn run(members: &[Member], data_dir: &Path) -> anyhow::Result<(
         nodes.push(Node::start(NodeConfig::member(member.id, members, dir)?).await?);
     }
 
-    // A client gets the URLs of all nodes, and finds the leader.
+    // A client gets the URLs of all members, and finds the leader.
     let client = LockClient::connect(ClientConfig::new(nodes.iter().map(Node::client_url))).await?;
     let names = ["seat/12".to_owned(), "seat/13".to_owned()];
     let before = client.acquire(&names, Duration::from_secs(10)).await?;
 
-    // Stops the leader. The other nodes elect a new one within about a second.
+    // Stops the leader. The other members elect a new one within about a second.
     let leader = nodes[0].service().status().leader;
     if let Some(at) = nodes.iter().position(|node| Some(node.service().status().id) == leader) {
         nodes.remove(at).shutdown().await;

@@ -1,7 +1,7 @@
-//! The flags of a node: in the `lock-node` program, and in a program that hosts a member beside its own work.
+//! The flags of a member: in the `lock-node` program, and in a program that hosts one beside its own work.
 //!
 //! A member listens at the addresses in its `--member` entry unless other flags say otherwise, so the same list works on
-//! every node. Secrets come from a file or the environment: every user of the machine can read arguments.
+//! every member. Secrets come from a file or the environment: every user of the machine can read arguments.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -24,11 +24,11 @@ const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were repla
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
 pub struct NodeArgs {
-    /// The id of this node
+    /// The id of this member
     #[arg(long, env = "LOCK_NODE_ID")]
     pub id: u64,
 
-    /// The names by which clients call this node
+    /// The names by which clients call this member
     #[command(flatten)]
     hosts: Hosts,
 
@@ -54,16 +54,16 @@ pub struct EmbeddedNodeArgs {
 /// The flags that both have.
 #[derive(Clone, Debug, Args)]
 struct MemberArgs {
-    /// Address for clients (host:port) [default: that of this node's --member, or 127.0.0.1:8501]
+    /// Address for clients (host:port) [default: that of its own --member, or 127.0.0.1:8501]
     #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
     client_addr: Option<String>,
 
-    /// Address for the other members (host:port) [default: that of this node's --member, or 127.0.0.1:8601]
+    /// Address for the other members (host:port) [default: that of its own --member, or 127.0.0.1:8601]
     #[arg(long, env = "LOCK_NODE_PEER_ADDR")]
     peer_addr: Option<String>,
 
-    /// A member of the cluster, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT; once for each member, the same list on every node
-    /// (in the environment, separated by spaces) [default: this node alone]
+    /// A member of the cluster, as ID=PEER_HOST:PORT,CLIENT_HOST:PORT; once for each member, the same list on all of them
+    /// (in the environment, separated by spaces) [default: this member alone]
     #[arg(long = "member", env = "LOCK_NODE_MEMBERS", value_name = "MEMBER", value_delimiter = ' ')]
     members: Vec<Member>,
 
@@ -73,7 +73,7 @@ struct MemberArgs {
     data_dir: Option<PathBuf>,
 
     /// Create the cluster if there is none. This happens once, when all members have answered. Set it on every founding member,
-    /// at every start, and not on a node that is added later
+    /// at every start, and not on a member that is added later
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 
@@ -200,7 +200,7 @@ fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
     Ok(setup.config)
 }
 
-/// Resolves an address to listen at. In Docker Compose, this is the node's own host name.
+/// Resolves an address to listen at. In Docker Compose, this is the member's own host name.
 fn resolve(addr: &str) -> anyhow::Result<SocketAddr> {
     let mut found =
         addr.to_socket_addrs().with_context(|| format!("{addr:?} is not a host:port to listen at"))?;

@@ -1,6 +1,6 @@
-//! The configuration of a node.
+//! The configuration of a member.
 //!
-//! `cli.rs` reads it from flags and environment variables; programs that embed a node fill it in themselves.
+//! `cli.rs` reads it from flags and environment variables; programs that embed a member fill it in themselves.
 //! [`NodeConfig::validate`] runs before anything is bound or written.
 //!
 //! **Without a peer secret, all members must be on this machine.** A process that can use the peer port can vote, truncate
@@ -45,7 +45,7 @@ impl std::str::FromStr for Member {
         let malformed = || ConfigError::MalformedMember(text.to_owned());
         let (id, addresses) = text.split_once('=').ok_or_else(malformed)?;
         let (peer_addr, client_addr) = addresses.split_once(',').ok_or_else(malformed)?;
-        // People also write a space after the comma, or paste the URL of a node.
+        // People also write a space after the comma, or paste the URL of a member.
         let [peer_addr, client_addr] = [peer_addr, client_addr]
             .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'));
         let has_port = |addr: &str| {
@@ -62,22 +62,22 @@ impl std::str::FromStr for Member {
     }
 }
 
-/// The configuration of a node.
+/// The configuration of a member.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The id of this node, which must be one of `members`.
+    /// The id of this member, which must be one of `members`.
     pub id: u64,
     /// Where the HTTP API listens. Port 0 takes a free one.
     pub client_addr: SocketAddr,
-    /// Further host names by which clients call this node, beside that of its entry in `members`.
+    /// Further host names by which clients call this member, beside that of its entry in `members`.
     pub hosts: Hosts,
     /// Where the other members connect. Port 0 takes a free one.
     pub peer_addr: SocketAddr,
-    /// All members that found the cluster, the same on each of them. On a node that is added later: itself and the others.
+    /// All members that found the cluster, the same on each of them. On a member that is added later: itself and the others.
     pub members: Vec<Member>,
     /// The directory of the log, the vote and the snapshots. Only one process can use it.
     pub data_dir: PathBuf,
-    /// Whether this node may found the cluster. Set it on every founding member, at every start: the cluster is founded
+    /// Whether this member may found the cluster. Set it on every founding member, at every start: the cluster is founded
     /// once, when all of them have answered.
     pub bootstrap: bool,
     /// The secret that members prove to each other, and that encrypts their connections.
@@ -91,7 +91,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// A single node on loopback, on free ports: for the locks of one program, and for tests.
+    /// A single member on loopback, on free ports: for the locks of one program, and for tests.
     pub fn alone(data_dir: impl Into<PathBuf>) -> Self {
         let free_port = SocketAddr::from(([127, 0, 0, 1], 0));
         let me = Member { id: 1, peer_addr: free_port.to_string(), client_addr: free_port.to_string() };
@@ -122,7 +122,7 @@ impl NodeConfig {
         Ok(Self { client_addr, peer_addr, ..config })
     }
 
-    /// This node's own entry in `members`.
+    /// This member's own entry in `members`.
     ///
     /// # Errors
     /// There is none.
@@ -186,10 +186,10 @@ impl NodeSetup {
     }
 }
 
-/// Where a node finds the addresses of the other members.
+/// Where a member finds the addresses of the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Addresses {
-    /// In the log, because an administrator may have changed the members since this node was configured.
+    /// In the log, because an administrator may have changed the members since this member was configured.
     Logged,
     /// In its configuration. The addresses in the log may belong to another cluster by now.
     Configured,
@@ -202,7 +202,7 @@ fn is_loopback(addr: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Why a node refuses to start with a configuration.
+/// Why a member refuses to start with a configuration.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// The text is not `ID=PEER_HOST:PORT,CLIENT_HOST:PORT`.
@@ -211,17 +211,17 @@ pub enum ConfigError {
     /// The same id is listed twice.
     #[error("member {0} is listed twice")]
     MemberTwice(u64),
-    /// The node's own id is not in the list.
-    #[error("this node's id is {id}, which is not among the members {members:?}")]
+    /// The member's own id is not in the list.
+    #[error("this process has the id {id}, which is not among the members {members:?}")]
     NotAMember {
-        /// The node's id.
+        /// The member's id.
         id: u64,
         /// The listed ids.
         members: Vec<u64>,
     },
     /// A peer address can be reached from other machines, and there is no secret.
     #[error(
-        "peer address {0} is reachable from other machines, but no peer secret is configured: set one on every node, or use loopback addresses"
+        "peer address {0} is reachable from other machines, but no peer secret is configured: set one on every member, or use loopback addresses"
     )]
     OpenPeerPort(String),
     /// The peer secret could be guessed.
@@ -230,7 +230,7 @@ pub enum ConfigError {
     )]
     ShortPeerSecret,
     /// An address to listen at is not an IP address with a port.
-    #[error("a node cannot listen at {0:?}: it takes an IP address and a port")]
+    #[error("a member cannot listen at {0:?}: it takes an IP address and a port")]
     NoAddress(String),
 }
 

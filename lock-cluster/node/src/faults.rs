@@ -1,14 +1,14 @@
-//! The fault points of a node, for demonstrations and tests.
+//! The fault points of a member, for demonstrations and tests.
 //!
 //! | point | where | effects |
 //! |---|---|---|
 //! | `raft.append` | before a flush of the log is reported | `delay`: a slow disk |
-//! | `raft.peer/<id>` | every frame to and from a member | `error`: the connection is cut; `drop-reply`: it is cut one way, and this node receives nothing |
-//! | `raft.round-trip` | every answer of another member | `delay`: each round trip from this node takes so much longer |
+//! | `raft.peer/<id>` | every frame to and from another member | `error`: the connection is cut; `drop-reply`: it is cut one way, and this member receives nothing |
+//! | `raft.round-trip` | every answer of another member | `delay`: each round trip from this member takes so much longer |
 //! | `lock.after-commit` | between the commit of a log entry and its answers | `delay`; `drop-reply` and `error`: the answers are lost, and callers get an unknown outcome |
 //!
 //! `pause` works like `delay`. `exit` stops the process at any of them. They are armed over HTTP (`/v1/faults`) like those of
-//! any service. On a node that was started without `--enable-faults` they cannot be armed.
+//! any service. On a member that was started without `--enable-faults` they cannot be armed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(crate) enum AfterCommit {
     DropReply,
 }
 
-/// The fault points of one node. Clones share them.
+/// The fault points of one member. Clones share them.
 #[derive(Clone)]
 pub struct NodeFaults {
     switches: Faults,
@@ -40,7 +40,7 @@ pub struct NodeFaults {
 }
 
 impl NodeFaults {
-    /// The points of a node with these members. They can be armed only if `enabled`.
+    /// The points of one member, in a cluster of these `members`. They can be armed only if `enabled`.
     pub fn new(enabled: bool, members: &[Member]) -> Self {
         if !enabled {
             return Self { switches: Faults::disabled(), links: Arc::default() };
@@ -82,12 +82,12 @@ impl NodeFaults {
         }
     }
 
-    /// Whether the member receives what this node sends.
+    /// Whether `member` receives what this one sends.
     pub(crate) fn reaches(&self, member: u64) -> bool {
         !matches!(self.link(member), Some(Effect::Error(_)))
     }
 
-    /// Whether this node receives what the member sends.
+    /// Whether this member receives what `member` sends.
     pub(crate) fn hears(&self, member: u64) -> bool {
         !matches!(self.link(member), Some(Effect::Error(_) | Effect::DropReply))
     }

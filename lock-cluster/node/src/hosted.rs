@@ -57,16 +57,18 @@ impl HostedNode {
     /// # Errors
     /// The member did not start.
     pub async fn start_from(setup: NodeSetup, shutdown: &CancellationToken) -> anyhow::Result<Self> {
-        let node = Node::start_from(setup).await.context("the lock node in this process did not start")?;
+        let node = Node::start_from(setup)
+            .await
+            .context("the lock cluster's member in this process did not start")?;
         let stop = CancellationToken::new();
         let (stopped, shutdown) = (stop.clone(), shutdown.clone());
         let hosting = tokio::spawn(async move {
             let ended = tokio::select! {
                 () = stopped.cancelled() => Ok(()),
                 reason = node.failed() => {
-                    tracing::error!(reason, "the lock node in this process failed");
+                    tracing::error!(reason, "the lock cluster's member in this process failed");
                     shutdown.cancel();
-                    Err(anyhow!("the lock node in this process had to stop: {reason}"))
+                    Err(anyhow!("the lock cluster's member in this process had to stop: {reason}"))
                 }
             };
             node.hand_over_and_shut_down().await;
@@ -88,7 +90,7 @@ impl HostedNode {
     /// Does the same as [`HostedNode::stop`], and only logs an error.
     pub async fn leave(self) {
         if let Err(error) = self.stop().await {
-            tracing::error!(%error, "the lock node did not stop cleanly");
+            tracing::error!(%error, "the lock cluster's member did not stop cleanly");
         }
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! * `http` reads requests and writes answers.
 //! * [`service`] turns requests into commands, and the replies to commands into answers.
-//! * [`raft`] makes all nodes apply the same commands in the same order, and keeps them on disk. Only this module uses the
+//! * [`raft`] makes all members apply the same commands in the same order, and keeps them on disk. Only this module uses the
 //!   consensus library.
 //! * [`replica`] holds the state (`lock-core`) and the requests that wait for a change of it.
 //!
@@ -17,8 +17,8 @@
 //!
 //! * **One holder.** A lock is granted when the grant is on the disks of a majority, and to one session at a time. Every
 //!   grant has a higher fencing token than all earlier ones in the whole cluster.
-//! * **The same answer again.** A repeated `acquire_id` gets its first answer: from another node, after an election, and
-//!   after a restart of all nodes.
+//! * **The same answer again.** A repeated `acquire_id` gets its first answer: from another member, after an election, and
+//!   after a restart of all members.
 //! * **First come, first served**, in the order of the log. Several names are granted together or not at all, so that
 //!   acquires never deadlock.
 //! * **A session lives for its time to live** after its last keep-alive was *sent*, through elections and changes of any

@@ -7,7 +7,7 @@
 //!     --member 3=127.0.0.1:8603,127.0.0.1:8503
 //! ```
 //!
-//! A node that joins later is started without `--bootstrap`, and an administrator adds it (`lockctl members add`).
+//! A member that joins later is started without `--bootstrap`, and an administrator adds it (`lockctl members add`).
 //!
 //! Prints `ready http://…` when it answers clients. `/readyz` says whether there is a leader, too.
 
@@ -36,13 +36,13 @@ struct Args {
     #[command(flatten)]
     telemetry: TelemetryArgs,
 
-    /// Threads that run the node (the disk has its own). One is fastest as long as it is enough: a lock passes through a
+    /// Threads that run the member (the disk has its own). One is fastest as long as it is enough: a lock passes through a
     /// dozen tasks, and changing threads costs more than the work
     #[arg(long, env = "LOCK_NODE_WORKER_THREADS", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     worker_threads: u16,
 }
 
-// Not a field of `Args`, because it needs none of the flags that a node requires.
+// Not a field of `Args`, because it needs none of the flags that a member requires.
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Print the script that completes commands and flags in a shell
@@ -53,7 +53,7 @@ enum Command {
 }
 
 const JOINING: &str = "\
-To add a member to a cluster: start the node with an empty directory, an id that no member has, --member for itself and \
+To add a member to a cluster: start lock-node with an empty directory, an id that no member has, --member for itself and \
 for the others, and without --bootstrap; then run\n\n    \
 lockctl members add ID --peer-addr HOST:PORT --client-addr HOST:PORT\n\n\
 To replace a member whose disk is lost: remove it first, then add it again in the same way\n\n    lockctl members remove ID";
@@ -62,7 +62,7 @@ const HELP: Help = Help {
     summaries: &[Summary {
         command: "lock-node",
         flags: &[
-            ("--id ID", "The number of this node"),
+            ("--id ID", "The number of this member"),
             ("--bootstrap", "Create the cluster if there is none"),
             ("--member MEMBER", "ID=PEER_HOST:PORT,CLIENT_HOST:PORT, for each member"),
             ("--data-dir DIR", "Folder of the log [default: data/lock-node-ID]"),
@@ -143,7 +143,7 @@ async fn run(args: Args, variables: &[&str]) -> anyhow::Result<()> {
     node.hand_over_and_shut_down().await;
     match failed {
         None => Ok(()),
-        Some(why) => Err(anyhow::anyhow!("the node had to stop: {why}")),
+        Some(why) => Err(anyhow::anyhow!("the member had to stop: {why}")),
     }
 }
 

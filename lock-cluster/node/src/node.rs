@@ -1,4 +1,4 @@
-//! A running node: its ports, its disk, the consensus, the lock service and the HTTP server.
+//! A running member: its ports, its disk, the consensus, the lock service and the HTTP server.
 //!
 //! ```no_run
 //! # async fn embed(config: lock_node::NodeConfig) -> anyhow::Result<()> {
@@ -10,7 +10,7 @@
 //! # }
 //! ```
 //!
-//! One process may run several nodes, each with its own directory. After a crash, start the node again on its
+//! One process may run several members, each with its own directory. After a crash, start the member again on its
 //! directory, which has everything that it promised and acknowledged.
 
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl Node {
     /// # Errors
     /// Those of [`Node::start`].
     pub fn start_from(setup: NodeSetup) -> BoxFuture<'static, anyhow::Result<Self>> {
-        // A trait object, so that this code is compiled here, and not again in every program that embeds a node.
+        // A trait object, so that this code is compiled here, and not again in every program that embeds a member.
         Box::pin(Self::start_parts(setup))
     }
 
@@ -162,7 +162,7 @@ impl Node {
         let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
         let router = http::router(api.clone(), faults.switches().clone(), disk);
         let clients = service_kit::serve(client_port, router, hosts, closing.clone());
-        tracing::info!(node.id = config.id, client_url, "lock node started");
+        tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
             me,
             is_among_all,
@@ -178,7 +178,7 @@ impl Node {
         })
     }
 
-    /// The base URL under which this node serves clients.
+    /// The base URL under which this member serves clients.
     pub fn client_url(&self) -> &str {
         &self.client_url
     }
@@ -193,7 +193,7 @@ impl Node {
         &self.faults
     }
 
-    /// Waits until the node has stopped by itself or has to stop, and returns the reason: for example, its disk failed, or
+    /// Waits until the member has stopped by itself or has to stop, and returns the reason: for example, its disk failed, or
     /// no longer has what this member has acknowledged.
     pub async fn failed(&self) -> String {
         tokio::select! {
@@ -227,7 +227,7 @@ impl Node {
         self.api.pipes_closed().await;
         for task in self.tasks {
             if let Err(error) = task.await {
-                tracing::warn!(%error, "a task of the node did not end cleanly");
+                tracing::warn!(%error, "a task of the member did not end cleanly");
             }
         }
         self.consensus.shutdown().await;
@@ -255,7 +255,7 @@ fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member) -> String {
     )
 }
 
-/// Replaces port 0 in the node's own entry by the port that the system has chosen.
+/// Replaces port 0 in the member's own entry by the port that the system has chosen.
 fn note_free_ports(
     config: &mut NodeConfig,
     client_port: &TcpListener,

@@ -1,7 +1,7 @@
-//! The async runtime behind the service: tokio on a real node, a deterministic one in the simulation.
+//! The async runtime behind the service: tokio on a real member, a deterministic one in the simulation.
 //!
 //! The modules `service`, `raft` (without `raft/peer`) and `replica` are generic over [`ServiceRt`]. In the simulation
-//! several nodes, their clients and their disks share one thread and a virtual clock, and every run can be repeated
+//! several members, their clients and their disks share one thread and a virtual clock, and every run can be repeated
 //! exactly from its seed. So this code must not ask the machine for anything: no `tokio::spawn`, `tokio::time` or
 //! `tokio::sync::watch`, no `Instant::now` or `SystemTime`, no unbiased `select!`, no iteration over a `HashMap`. The
 //! other channels and locks of tokio are fine.
@@ -15,7 +15,7 @@ pub use openraft_rt::Select2;
 
 /// A runtime that the lock service can run on.
 pub trait ServiceRt: AsyncRuntime + Send + Sync + 'static {
-    /// The monotonic clock of the node that runs this code. It means nothing to another node.
+    /// The monotonic clock of the member that runs this code. It means nothing to another member.
     fn now() -> Self::Instant {
         Self::Instant::now()
     }
@@ -38,7 +38,7 @@ pub trait ServiceRt: AsyncRuntime + Send + Sync + 'static {
     }
 }
 
-/// The runtime of real nodes.
+/// The runtime of real members.
 pub type Tokio = openraft_rt_tokio::TokioRuntime;
 
 impl ServiceRt for Tokio {

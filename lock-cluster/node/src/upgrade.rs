@@ -20,7 +20,7 @@ pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
     let converted = dir.join(CONVERTED);
     if Identity::needs_upgrade(dir, member)? {
         let identity = Identity::of_directory(dir, member)?;
-        // First, because it locks the directory against a node that still runs.
+        // First, because it locks the directory against a member that still runs.
         let log = format_2::Log::open(&dir.join("log"))?;
         remove_if_present(&converted)?;
         log.copy_to(&converted.join("log"))?;

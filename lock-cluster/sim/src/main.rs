@@ -13,8 +13,8 @@ use lock_sim::{Counts, Plan, Plant, Report, run};
 
 /// Simulates the lock cluster under faults, and checks what its clients see.
 ///
-/// Nodes crash and lose writes that were not flushed. They stop and continue, and are disconnected. Messages are lost,
-/// late or repeated. Nodes are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
+/// Members crash and lose writes that were not flushed. They stop and continue, and are disconnected. Messages are lost,
+/// late or repeated. Members are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
 /// talk has to make progress. Then everything is repaired, and the cluster has to
 /// recover. The same seed always gives the same run.
 #[derive(Debug, Parser)]
@@ -22,8 +22,8 @@ use lock_sim::{Counts, Plan, Plant, Report, run};
     version,
     after_help = "\
 Examples:
-  lock-sim run                              seeds 1 to 100, three nodes
-  lock-sim run --seeds 1..5000 --nodes 5    thousands of seeds, five nodes
+  lock-sim run                              seeds 1 to 100, three members
+  lock-sim run --seeds 1..5000 --nodes 5    thousands of seeds, five members
   lock-sim replay --seed 42                 one seed, twice, to check that both runs are equal
   lock-sim replay --seed 42 --trace         the same, with a line for each event
   lock-sim run --plant expire-regardless    with a deliberate bug, which the checks have to find
@@ -64,7 +64,7 @@ enum Command {
 
 #[derive(Clone, Debug, Args)]
 struct Size {
-    /// Nodes of the cluster
+    /// Members of the cluster
     #[arg(long, env = "LOCK_SIM_NODES", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=7))]
     nodes: u64,
     /// Clients, each with two attempts at the same time

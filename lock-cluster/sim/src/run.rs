@@ -83,7 +83,7 @@ async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
         missing.push("liveness: there is no leader".to_owned());
     }
     if !world.restore_members().await {
-        missing.push("liveness: the removed nodes cannot be added again".to_owned());
+        missing.push("liveness: the removed members cannot be added again".to_owned());
     }
     // The clients continue for a while in the repaired cluster.
     SimRt::sleep(Duration::from_secs(1)).await;
@@ -106,7 +106,7 @@ async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
     let is_idle =
         || world.statuses().iter().all(|status| status.requests_waiting == 0 && status.commands_queued == 0);
     if !eventually(SETTLE, is_idle).await {
-        missing.push("liveness: a node still has requests in progress".to_owned());
+        missing.push("liveness: a member still has requests in progress".to_owned());
     }
     let is_level = || {
         let mut applied: Vec<_> = world.statuses().iter().map(|status| status.applied_index).collect();
@@ -114,7 +114,7 @@ async fn recover(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
         applied.len() == 1
     };
     if !eventually(SETTLE, is_level).await {
-        missing.push("liveness: a node does not catch up".to_owned());
+        missing.push("liveness: a member does not catch up".to_owned());
     }
     missing
 }

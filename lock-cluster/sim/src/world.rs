@@ -55,7 +55,7 @@ pub(crate) fn member(id: Endpoint) -> lock_node::Member {
 /// The node that has this URL.
 pub(crate) fn node_id(url: &str) -> Endpoint {
     let id = url.strip_prefix("http://n").and_then(|rest| rest.split(':').next()?.parse().ok());
-    id.expect("the URL of a simulated node")
+    id.expect("the URL of a simulated member")
 }
 
 impl World {
@@ -154,13 +154,13 @@ impl World {
             return;
         };
         self.trace.tell(format!("{} crashes", name(id)));
-        self.count("node crashes");
+        self.count("member crashes");
         self.paused.remove(&id);
         scope.kill();
         self.network.connect(id, None);
         // The tasks of the node are dropped before time continues.
         SimRt::sleep(Duration::from_nanos(1)).await;
-        assert_eq!(scope.tasks(), 0, "no task of a dead node continues");
+        assert_eq!(scope.tasks(), 0, "no task of a dead member continues");
         self.machines[&id].disk.crash();
     }
 

@@ -9,7 +9,7 @@
 //! | `/`, `/notes`, `/explore`, `/buy`, `/assets/…` | the page: the talk, its notes, "Explore" (also at `/workbench`), the phone |
 //! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
-//! | `/v1/cluster/log` | the last log entries of every lock node |
+//! | `/v1/cluster/log` | the last log entries of each member of the lock cluster |
 //! | `/v1/faults` | fault injection on all instances |
 //! | `/v1/topology` | all instances and their health |
 //! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |

@@ -23,7 +23,7 @@ use crate::welcome;
 /// Start a ticket shop that shows race conditions, and how to prevent them
 ///
 /// Without a command it starts everything in one process: two instances each of inventory, billing and checkout, a
-/// cluster of three lock nodes, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
+/// lock cluster of three members, a card gateway and the front door. It prints `ready http://127.0.0.1:8080` when you can
 /// buy a ticket. Press Ctrl-C to stop; the next start continues with the same data. If a default port of an
 /// inner part is taken, it chooses a free one and prints it.
 ///

@@ -38,7 +38,7 @@ pub struct Ports {
     #[arg(long = "gateway-port", env = "GATEWAY_PORT", default_value = "8401")]
     pub gateway: u16,
 
-    /// Ports of the lock nodes for clients
+    /// Ports of the lock cluster for clients
     #[arg(
         long = "lock-client-ports",
         env = "LOCK_CLIENT_PORTS",
@@ -47,7 +47,7 @@ pub struct Ports {
     )]
     pub lock_clients: [u16; 3],
 
-    /// Ports of the lock nodes for each other
+    /// Ports of the lock cluster for its members
     #[arg(
         long = "lock-peer-ports",
         env = "LOCK_PEER_PORTS",
@@ -105,7 +105,7 @@ fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
 /// Settings of the whole shop.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShopConfig {
-    /// Folder of the databases and of the lock nodes' logs, created if it does not exist
+    /// Folder of the databases and of the lock cluster's logs, created if it does not exist
     #[arg(long, env = "DATA_DIR", default_value = ".last-ticket", value_parser = OrDefault(PathBufValueParser::new()))]
     pub data_dir: PathBuf,
 

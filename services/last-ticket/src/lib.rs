@@ -1,4 +1,4 @@
-//! The whole shop in one process: three services with two instances each, a lock cluster of three nodes, a card
+//! The whole shop in one process: three services with two instances each, a lock cluster of three members, a card
 //! gateway, and the front door.
 //!
 //! Every part listens on its own port of 127.0.0.1, and calls the others with HTTP requests, as it would in its own process.
@@ -14,7 +14,7 @@
 //! | `embedded` | a member of the lock cluster inside a single service |
 //! | `own_thread` | a thread for a part that must not wait for the others |
 //! | `public_url` | reads the value of `--public-url` |
-//! | `secret` | the secret of the lock nodes and the presenter's token, created once per data folder |
+//! | `secret` | the secret of the lock cluster and the presenter's token, created once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
 mod compat;
@@ -105,7 +105,7 @@ impl Shop {
         format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
     }
 
-    /// Stops all parts within 5 s. Requests in progress may finish. The lock nodes stop last, because the services
+    /// Stops all parts within 5 s. Requests in progress may finish. The lock cluster stops last, because the services
     /// close their sessions there.
     ///
     /// # Errors
@@ -115,7 +115,7 @@ impl Shop {
         nodes.and(services)
     }
 
-    /// Returns how the services have ended, and how the lock nodes have.
+    /// Returns how the services have ended, and how the members have.
     async fn stop_parts(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
         let services = self.services.into_iter();
@@ -138,7 +138,7 @@ impl Shop {
         });
         let mut started = Ok(());
         for (id, node) in (1..).zip(join_all(starting).await) {
-            match node.with_context(|| format!("cannot start lock node {id}")) {
+            match node.with_context(|| format!("cannot start member {id} of the lock cluster")) {
                 Ok(node) => self.nodes.push(node),
                 Err(error) => started = started.and(Err(error)),
             }

@@ -71,7 +71,7 @@ pub(crate) struct Hosting<C: clap::Args> {
 
     #[command(
         flatten,
-        next_help_heading = "Embedded lock node (its members are the default of --lock-urls)"
+        next_help_heading = "Embedded member of the lock cluster (--member gives the default of --lock-urls)"
     )]
     member: HostArgs,
 }

@@ -48,8 +48,8 @@ ANSWER_BYTES_MAX = 65536
 
 # All times are in seconds.
 WAIT_MAX = 60.0  # the cluster's limit
-ANSWER_TIME = 1.0  # for one node; then the next one is asked, too
-LATE_ANSWER_TIME = 10.0  # how much longer the connection or the answer of a slow node may take
+ANSWER_TIME = 1.0  # for one member; then the next one is asked, too
+LATE_ANSWER_TIME = 10.0  # how much longer the connection or the answer of a slow member may take
 LAST_ANSWER_TIME = 0.5  # for an answer that is on its way when a wait ends or is cancelled
 ELECTION_TIME = 4.0  # how long the end of a block waits for a leader to confirm the release
 KEEP_ALIVE_MAX = 2.0  # between two keep-alives of a long session; they also find a new leader
@@ -75,20 +75,20 @@ class LockUnavailable(LockError):
 
 
 class LockClient:
-    """Takes locks at the nodes in `urls`: a list, or one text with commas.
+    """Takes locks at the cluster's members in `urls`: a list, or one text with commas.
 
     The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it counts once.
 
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
     client token, if it has one. `label` names this client in `lockctl list`.
 
-    Far nodes need no setting, only time. Make `ttl` and `wait` at least 5 seconds and 30 round trips: 10 seconds for 300 ms.
+    Far members need no setting, only time. Make `ttl` and `wait` at least 5 seconds and 30 round trips: 10 seconds for 300 ms.
     With less, a change of leader can cost you the lock.
 
     Create one client when your module is imported. It also works in each forked worker, as with `gunicorn --preload`.
     A lock that the parent holds during the fork stays with the parent: the child neither releases it nor keeps it alive.
 
-    The nodes speak plain HTTP. For TLS, put a proxy in front of each node, and list the https URLs of all proxies: a node
+    The members speak plain HTTP. For TLS, put a proxy in front of each member, and list the https URLs of all proxies: a member
     knows only the leader's plain address, which a client with TLS never uses. Let the proxies wait for an answer for longer
     than your `wait`. The client checks each certificate and its host name. To trust other certificates than the system's,
     pass `ssl_context=ssl.create_default_context(cafile="our-ca.pem")`.
@@ -104,7 +104,7 @@ class LockClient:
         ssl_context: ssl.SSLContext | None = None,
     ) -> None:
         nodes = [_Node.parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
-        # A short session needs time to ask another node before it ends.
+        # A short session needs time to ask another member before it ends.
         answer_time = min(ANSWER_TIME, max(ttl / 4, 0.25))
         self._cluster = _Cluster(nodes, (token or "").strip(), ssl_context, answer_time)
         self._ttl = ttl
@@ -115,8 +115,8 @@ class LockClient:
         """Holds all of `names` during a `with` block, an `async with` block, or each call of a decorated function.
 
         Waits up to `wait` seconds for them, at most 60, or raises a LockError. Choose 5 seconds or more to outlast the
-        election of a new leader. If the nodes do not answer, the error can come about half a second later, and a wait below
-        one second counts as one second. Nodes that were slow before get more time: four times that of their last answer.
+        election of a new leader. If the members do not answer, the error can come about half a second later, and a wait below
+        one second counts as one second. Members that were slow before get more time: four times that of their last answer.
 
         In an event loop, as with FastAPI, write `async with` or decorate an `async def`. Other tasks then run during the
         wait, and a cancelled task leaves the queue or releases the locks. The blocking forms raise a RuntimeError there,
@@ -397,7 +397,7 @@ class _Session:
             return None if self.has_ended() else int(answer.body["fencing_token"])
         if answer.reason in ("lock-held", "lock-wait-timeout"):
             raise LockTimeout(held)
-        # A node releases an acquire whose connection has closed, and tells that to the retry.
+        # A member releases an acquire whose connection has closed, and tells that to the retry.
         if answer.reason in ("already-released", "session-expired"):
             return None
         raise answer.error()
@@ -449,7 +449,7 @@ class _Node(NamedTuple):
                 port = parts.port or (443 if parts.scheme == "https" else 80)
                 return _Node(parts.scheme, parts.hostname.encode("idna").decode(), port)
         without_password = url.rpartition("@")[2]
-        raise ValueError(f"the URL of a lock node is http://HOST:PORT or https://HOST:PORT, not {without_password!r}")
+        raise ValueError(f"the URL of a member is http://HOST:PORT or https://HOST:PORT, not {without_password!r}")
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -461,17 +461,17 @@ class _Call:
     path: str
     body: object
     give_up: Callable[[], bool]  # also stops the wait for an answer
-    retry_until: float = math.inf  # a round through the nodes that ends after this time is the last, unless a try is open
+    retry_until: float = math.inf  # a round through the members that ends after this time is the last, unless a try is open
     wait: float = 0  # how long the leader may keep the call in its queue
     tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open
 
 
 @dataclass
 class _Try:
-    """One request to one node. A slow leader looks like a paused one, so the try stays open while other nodes are asked."""
+    """One request to one member. A slow leader looks like a paused one, so the try stays open while other members are asked."""
 
     node: _Node
-    due_at: float  # when the next node is asked, by `time.monotonic`
+    due_at: float  # when the next member is asked, by `time.monotonic`
 
 
 @dataclass
@@ -487,7 +487,7 @@ class _Answer:
 
     @property
     def is_final(self) -> bool:
-        """Is false if another node may answer better. An error without a reason comes from another kind of server."""
+        """Is false if another member may answer better. An error without a reason comes from another kind of server."""
         if self.status < 300 or self.reason == "lock-wait-timeout":
             return True
         return self.status < 500 and self.status != 421 and self.reason != ""
@@ -503,7 +503,7 @@ class _Answer:
 class _Cluster:
     def __init__(self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float) -> None:
         if not nodes:
-            raise ValueError("a lock client needs the URL of at least one node")
+            raise ValueError("a lock client needs the URL of at least one member")
         if tls is None and any(node.scheme == "https" for node in nodes):
             tls = ssl.create_default_context()
         if tls and any(node.scheme == "http" for node in nodes):
@@ -519,7 +519,7 @@ class _Cluster:
         self._answer_time = answer_time
 
     async def call(self, call: _Call) -> _Answer:
-        """Sends the same request to one node after the other, until the leader answers it."""
+        """Sends the same request to one member after the other, until the leader answers it."""
         try:
             while not call.give_up():
                 if answer := await self._ask_each_node(call):
@@ -552,17 +552,17 @@ class _Cluster:
                 return answer
             self.failure = f"{node} answered {answer}"
             if self._tls and answer.reason == "not-leader":
-                self.failure += "; with https, the client needs the URL of every node"
+                self.failure += "; with https, the client needs the URL of every member"
             # The leader may be missing from our list. It comes last, because a follower also names one that has died.
             if (named := self._named_leader(answer)) and named not in self._nodes:
                 self._nodes.append(named)
                 nodes.append(named)
         if untrusted == len(nodes):
-            raise LockError(f"no lock node has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})")
+            raise LockError(f"no member has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})")
         return None
 
     def _named_leader(self, answer: _Answer) -> _Node | None:
-        # A node names the address behind the TLS proxy. A request to it would show the token and the session's id.
+        # A member names the address behind the TLS proxy. A request to it would show the token and the session's id.
         leader = answer.body.get("leader")
         url = leader.get("client_url") if isinstance(leader, dict) else None
         if not self._tls and isinstance(url, str) and url.startswith("http://"):
@@ -571,7 +571,7 @@ class _Cluster:
         return None
 
     async def _send_while_useful(self, node: _Node, call: _Call) -> asyncio.Task[_Answer] | None:
-        """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends, at any node."""
+        """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends, at any member."""
         leader = self._leader
         current = next((sent for sent in call.tries.values() if sent.node == node and sent.due_at > time.monotonic()), None)
         # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
@@ -652,7 +652,7 @@ def _json_object(response: http.client.HTTPResponse) -> dict[str, Any]:
     with suppress(ValueError, RecursionError, OverflowError):
         if isinstance(body := json.loads(response.read() or "{}"), dict):
             return body
-    raise ValueError(f"the answer has the status {response.status}, and does not come from a lock node")
+    raise ValueError(f"the answer has the status {response.status}, and does not come from the lock cluster")
 
 
 @dataclass

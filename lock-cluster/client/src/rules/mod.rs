@@ -1,7 +1,7 @@
 //! The decisions of a client, without I/O, clocks or randomness: the caller passes in the time and the random numbers.
 //!
 //! * [`Session`]: when to send a keep-alive, from when on the session counts as lost, what an answer means for an attempt.
-//! * [`Route`]: which node to ask next, and when.
+//! * [`Route`]: which member to ask next, and when.
 //!
 //! [`LockClient`](crate::LockClient) runs these rules over real connections. The simulation (`lock-sim`) runs the same
 //! rules against a simulated cluster, with clocks that differ and messages that are lost.

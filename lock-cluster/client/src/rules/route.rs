@@ -1,11 +1,11 @@
-//! Which node to ask next.
+//! Which member to ask next.
 //!
 //! Every request can be repeated safely, because the client chooses all ids and the cluster remembers its answers. So an
-//! answer that says what happened ends the call. Anything else (a timeout, a closed connection, a node that does not
-//! lead) leaves the outcome unknown, and the same request goes to another node.
+//! answer that says what happened ends the call. Anything else (a timeout, a closed connection, a member that does not
+//! lead) leaves the outcome unknown, and the same request goes to another member.
 //!
-//! A call asks each node once, and then pauses. The node that is proven to lead comes first, then the one that another
-//! node names as the leader. A follower may still name a leader that has failed, so its word is not proof.
+//! A call asks each member once, and then pauses. The member that is proven to lead comes first, then the one that another
+//! member names as the leader. A follower may still name a leader that has failed, so its word is not proof.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use rand::{Rng, RngExt as _};
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(160);
 
-/// A node, by the base URL of its client port.
+/// A member, by the base URL of its client port.
 pub type NodeUrl = Arc<str>;
 
-/// The configured nodes, and the one that leads.
+/// The configured members, and the one that leads.
 #[derive(Clone, Debug)]
 pub struct Nodes {
     urls: Vec<NodeUrl>,
@@ -30,25 +30,25 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// At least one node, and no known leader.
+    /// At least one member, and no known leader.
     pub fn new(urls: Vec<NodeUrl>) -> Self {
-        assert!(!urls.is_empty(), "a client needs at least one node");
+        assert!(!urls.is_empty(), "a client needs at least one member");
         Self { urls, leader: None }
     }
 
-    /// The configured nodes.
+    /// The configured members.
     pub fn urls(&self) -> &[NodeUrl] {
         &self.urls
     }
 
-    /// The node that has last proven to lead.
+    /// The member that has last proven to lead.
     pub fn leader(&self) -> Option<&NodeUrl> {
         self.leader.as_ref()
     }
 
     /// Records `node` as the leader if its final answer proves that. Returns whether the leader has changed.
     pub fn learn<T>(&mut self, node: &NodeUrl, answer: &Result<T, Problem>) -> bool {
-        // Any node rejects a malformed request or a wrong token.
+        // Any member rejects a malformed request or a wrong token.
         let is_proof = match answer {
             Ok(_) => true,
             Err(problem) => matches!(problem.reason.status(), 404 | 409 | 410 | 503),
@@ -61,12 +61,12 @@ impl Nodes {
     }
 }
 
-/// The way of one call from node to node.
+/// The way of one call from member to member.
 #[derive(Debug)]
 pub struct Route {
-    /// The node to ask now; if there is none, the leader or a random node.
+    /// The member to ask now; if there is none, the leader or a random member.
     next: Option<NodeUrl>,
-    /// The nodes that were asked since the last pause.
+    /// The members that were asked since the last pause.
     asked: Vec<NodeUrl>,
     pause: Duration,
     in_doubt: bool,
@@ -79,10 +79,10 @@ impl Default for Route {
 }
 
 impl Route {
-    /// Returns the node to ask now.
+    /// Returns the member to ask now.
     pub fn node(&mut self, nodes: &Nodes, rng: &mut impl Rng) -> NodeUrl {
         let node = self.next.take().or_else(|| nodes.leader.clone());
-        // Random, so that the clients do not all begin with the first node.
+        // Random, so that the clients do not all begin with the first member.
         node.unwrap_or_else(|| nodes.urls[rng.random_range(0..nodes.urls.len())].clone())
     }
 
@@ -91,14 +91,14 @@ impl Route {
         self.in_doubt
     }
 
-    /// Continues at the leader that another call has found, without an answer from the node that was asked.
+    /// Continues at the leader that another call has found, without an answer from the member that was asked.
     pub fn follow_leader(&mut self) {
         self.in_doubt = true;
         self.asked.clear();
     }
 
     /// Handles the reply of `node`; `None`: it did not reply. Returns the final answer, or how long to pause before the
-    /// next node is asked.
+    /// next member is asked.
     pub fn replied<T>(
         &mut self,
         nodes: &Nodes,

@@ -105,7 +105,7 @@ impl LockState {
     /// past, the command happens now.
     ///
     /// # Panics
-    /// If the state breaks its own rules. The node must stop then, because its next grant could be wrong.
+    /// If the state breaks its own rules. The member must stop then, because its next grant could be wrong.
     pub fn apply(&mut self, at: ClusterTime, command: Command) -> Applied {
         self.now = self.now.max(at);
         let mut changes = Changes::default();

@@ -12,7 +12,7 @@ use service_kit::{Secret, bearer};
 
 use super::{Api, ApiError};
 
-/// The tokens that a node accepts.
+/// The tokens that a member accepts.
 #[derive(Debug)]
 pub(crate) struct Tokens {
     pub(crate) client: Option<Secret>,
@@ -27,7 +27,7 @@ pub(super) async fn clients_only(State(api): State<Api>, request: Request, next:
     if client.as_ref().is_none_or(shows) || admin.as_ref().is_some_and(shows) {
         return next.run(request).await;
     }
-    bearer::unauthorized("this node answers clients that show its token: Authorization: Bearer …")
+    bearer::unauthorized("this member answers clients that show its token: Authorization: Bearer …")
 }
 
 /// Proves that a request comes from an administrator.
@@ -38,7 +38,7 @@ impl FromRequestParts<Api> for Admin {
 
     async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Response> {
         let Some(expected) = &api.tokens.admin else {
-            let detail = "this node was started without an administrator's token (--admin-token-file)";
+            let detail = "this member was started without an administrator's token (--admin-token-file)";
             return Err(ApiError::from(Problem::new(Reason::AdminDisabled, detail)).into_response());
         };
         if bearer::shows(&parts.headers, expected) {

@@ -1,4 +1,4 @@
-//! The cluster as this node sees it, its members, and its backup.
+//! The status of the cluster, its members, and its backup.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,7 +13,7 @@ use crate::config::{ConfigError, Member};
 
 /// Show the cluster
 ///
-/// This node's own view, at once and without asking the others. A node without a leader answers, too.
+/// This member's own view, at once and without asking the others. A member without a leader answers, too.
 #[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
 pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
     let hosted_by = api.host.as_deref().map(str::to_owned);
@@ -30,7 +30,7 @@ pub(crate) struct LogQuery {
 
 /// Show the end of the log
 ///
-/// This node's own log: the last 16 applied entries that have an action, and up to 8 entries that are not applied yet.
+/// This member's own log: the last 16 applied entries that have an action, and up to 8 entries that are not applied yet.
 #[utoipa::path(
     get, path = "/v1/cluster/log", tag = "cluster", params(LogQuery),
     responses(

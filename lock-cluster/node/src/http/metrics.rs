@@ -1,4 +1,4 @@
-//! The metrics of a node, in addition to the HTTP metrics that every service has.
+//! The metrics of a member, in addition to the HTTP metrics that every service has.
 //!
 //! They are computed when they are read, from the status that `/v1/cluster` shows.
 
@@ -49,9 +49,9 @@ fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 14] {
     let voters = status.members.iter().filter(|member| member.voter).count();
     let leads = i64::from(status.role == Role::Leader);
     [
-        ("raft_term", "The Raft term this node is in", number(status.term)),
-        ("raft_is_leader", "1 if this node leads", leads),
-        ("raft_has_leader", "1 if this node knows a leader", i64::from(status.leader.is_some())),
+        ("raft_term", "The Raft term this member is in", number(status.term)),
+        ("raft_is_leader", "1 if this member leads", leads),
+        ("raft_has_leader", "1 if this member knows a leader", i64::from(status.leader.is_some())),
         ("raft_voters", "Members that can vote", count(voters)),
         ("raft_last_log_index", "Index of the last entry in the log", index(status.last_log_index)),
         ("raft_committed_index", "Index up to which entries are committed", index(status.committed_index)),
@@ -63,12 +63,12 @@ fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 14] {
         ("lock_waiters", "Acquisitions that wait", count(status.waiters)),
         (
             "lock_requests_waiting",
-            "Requests of this node that wait for a grant",
+            "Requests of this member that wait for a grant",
             count(status.requests_waiting),
         ),
         (
             "lock_commands_queued",
-            "Commands of this node that wait to be proposed",
+            "Commands of this member that wait to be proposed",
             count(status.commands_queued),
         ),
     ]

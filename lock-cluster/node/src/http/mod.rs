@@ -13,7 +13,7 @@
 //! | `GET /v1/pipe`, upgraded | the five calls above in binary, many at once: see [`lock_api`] |
 //! | `GET /v1/locks`, `GET /v1/locks/{name}` | 200, linearizable |
 //! | `POST /v1/locks/{name}/break` | 200 (administrators) |
-//! | `GET /v1/cluster`, `GET /v1/cluster/log` | 200, from any node |
+//! | `GET /v1/cluster`, `GET /v1/cluster/log` | 200, from any member |
 //! | `POST /v1/cluster/members`, `POST /v1/cluster/members/{id}/promote`, `DELETE /v1/cluster/members/{id}` | 200 (administrators) |
 //! | `GET /v1/cluster/backup`, `POST /v1/cluster/restore` | 200 (administrators) |
 //!
@@ -52,7 +52,7 @@ const IN_FLIGHT_MAX: usize = 16_384;
 pub(crate) struct Api {
     service: LockService,
     tokens: Arc<Tokens>,
-    /// The program that hosts this node.
+    /// The program that hosts this member.
     host: Option<Arc<str>>,
     waiting: Waiting,
     pipes: Pipes,
@@ -143,9 +143,9 @@ fn routes(api: Api) -> Router {
 #[derive(OpenApi)]
 #[openapi(
     info(
-        title = "Lock node",
+        title = "Lock cluster",
         description = "Named locks with fencing tokens, replicated by Raft. Commands and linearizable reads are answered \
-                       by the leader; every other node answers 421 and names it. Errors are RFC 9457 problems; `type` is \
+                       by the leader; every other member answers 421 and names it. Errors are RFC 9457 problems; `type` is \
                        `/problems/<slug>`, and the responses below name the slugs."
     ),
     paths(

@@ -94,7 +94,7 @@ pub(crate) async fn close(
 /// Acquire locks
 ///
 /// Grants all of the locks or none, and answers when the wait is over. A client that disconnects gives up its request. The same
-/// `acquire_id` gets the same answer again, from any node that leads, until the client acknowledges it.
+/// `acquire_id` gets the same answer again, from any member that leads, until the client acknowledges it.
 #[utoipa::path(
     post, path = "/v1/sessions/{session_id}/acquisitions", tag = "sessions",
     params(("session_id" = uuid::Uuid, Path)), request_body = Acquire,

@@ -26,7 +26,7 @@ use crate::config::Member;
 use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
-/// How long a read waits for a majority to confirm that this node still leads.
+/// How long a read waits for a majority to confirm that this member still leads.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
 /// How often [`Consensus::stopped`] checks.
 const STOPPED_CHECK: Duration = Duration::from_millis(200);
@@ -37,19 +37,19 @@ const OUT_OF_TOUCH: Duration = Duration::from_millis(1_800);
 /// A proposed entry whose outcome is to come.
 pub struct Pending<R: ServiceRt>(<R::Oneshot as Oneshot>::Receiver<ClientWriteResult<Cfg<R>>>);
 
-/// One node's part in the consensus. Clones share it.
+/// One member's part in the consensus. Clones share it.
 pub struct Consensus<R: ServiceRt> {
     pub(super) id: u64,
     pub(super) raft: Raft<Cfg<R>, StateMachine<R>>,
     pub(super) log: LogStore<R>,
     /// Held during a change of members, see `membership.rs`.
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
-    /// The newest membership without this node that another member has reported, see `members.rs`.
+    /// The newest membership without this process that another member has reported, see `members.rs`.
     pub(super) removed: Arc<Mutex<Option<Position>>>,
-    /// The members from this node's configuration.
+    /// The configured members.
     pub(super) configured: Arc<BTreeMap<u64, PeerNode>>,
     pub(crate) timing: Timing,
-    /// Whether this node begins elections, see `timers.rs`.
+    /// Whether this member begins elections, see `timers.rs`.
     pub(super) is_campaigning: Arc<AtomicBool>,
     /// The last round trip to each member that answers, see `peer/standby.rs`.
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
@@ -114,7 +114,7 @@ impl<R: ServiceRt> Consensus<R> {
         &self.raft
     }
 
-    /// The term in which this node leads, as far as it knows.
+    /// The term in which this member leads, as far as it knows.
     pub(crate) fn leading(&self) -> Result<u64, Problem> {
         match self.raft.as_leader() {
             Ok(leader) => Ok(leader.leader_id().term),
@@ -122,7 +122,7 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Whether this node leads and no majority has answered it for long.
+    /// Whether this member leads and no majority has answered it for long.
     pub(crate) fn is_out_of_touch(&self) -> bool {
         let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
         answered.is_some_and(|at| R::since(at) > self.timing.scale(OUT_OF_TOUCH)) && self.has_other_voters()
@@ -164,8 +164,8 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this node has applied everything that was committed before the call, and a majority has confirmed that it
-    /// still leads. A lease would be faster, and wrong on a node that was stopped for a while.
+    /// Waits until this member has applied everything that was committed before the call, and a majority has confirmed that it
+    /// still leads. A lease would be faster, and wrong on a member that was stopped for a while.
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
         // A read sends heartbeats, which would keep the followers from replacing this leader.
         if self.is_out_of_touch() {
@@ -222,7 +222,7 @@ impl<R: ServiceRt> Consensus<R> {
                 let client_url = node.map(|node| node.client_url).unwrap_or_default();
                 Problem::not_leader(Leader { id, client_url })
             }
-            // If it is this node, it has lost its lease or is handing over: there is no leader until that is done.
+            // If it is this member, it has lost its lease or is handing over: there is no leader until that is done.
             _ => Reason::NoLeader.into(),
         }
     }

@@ -27,7 +27,7 @@ const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
 const TRY_MAX: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {
-    /// Waits until another member leads, if this one does. The node must stop afterwards.
+    /// Waits until another member leads, if this one does. The member must stop afterwards.
     #[doc(hidden)] // Public only for the simulation.
     pub async fn hand_over(&self, status: &ClusterStatus) {
         let round_trip = self.farthest().unwrap_or_default();
@@ -44,7 +44,7 @@ impl<R: ServiceRt> Consensus<R> {
             |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
         let handing_over = async {
             for &successor in successors.iter().cycle() {
-                // The library ignores this if an earlier successor has already got this node's vote.
+                // The library ignores this if an earlier successor has already got this member's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
                 if self.raft.wait(Some(try_max)).metrics(another_leads, "a new leader").await.is_ok() {
                     break;

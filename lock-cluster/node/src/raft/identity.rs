@@ -57,7 +57,7 @@ struct Joined {
 
 /// This node belongs to another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node belongs to cluster {own}, not to {other}")]
+#[error("this member belongs to cluster {own}, not to {other}")]
 pub(crate) struct OtherCluster {
     own: ClusterId,
     other: ClusterId,
@@ -258,7 +258,7 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     let owner: u64 = value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
     let disk: Uuid = value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
     if owner != member {
-        return Err(wrong(&format!("it is member {owner}'s, and this node is {member}")));
+        return Err(wrong(&format!("it is member {owner}'s, and this is member {member}")));
     }
     let rest: Vec<&str> = lines.collect();
     let cluster = match rest.as_slice() {
@@ -308,7 +308,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         Identity::of_directory(dir.path(), 3).unwrap();
         let error = Identity::of_directory(dir.path(), 4).unwrap_err();
-        assert_eq!(error.to_string(), "it is member 3's, and this node is 4");
+        assert_eq!(error.to_string(), "it is member 3's, and this is member 4");
     }
 
     #[test]

@@ -22,7 +22,7 @@ impl<R: ServiceRt> Consensus<R> {
         *removed = (*removed).max(Some(position));
     }
 
-    /// Whether this node was a member and has been removed.
+    /// Whether this process was a member and has been removed.
     pub(super) fn is_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
         let committed = &metrics.committed_membership_config;
         let is_gone = committed.log_id().is_some() && committed.membership().get_node(&self.id).is_none();

@@ -56,7 +56,7 @@ impl<R: ServiceRt> Consensus<R> {
         .await
     }
 
-    /// Removes a member, which may be this node. Without effect if it is none.
+    /// Removes a member, which may be this one. Without effect if it is none.
     pub(crate) async fn remove(&self, id: u64) -> Result<(), Problem> {
         self.wait_for_others(id).await?;
         self.change(|view| {
@@ -143,13 +143,13 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Waits until this node's report contains the change at `position`. The caller and the next change read that report.
+    /// Waits until this member's report contains the change at `position`. The caller and the next change read that report.
     async fn wait_for_report(&self, position: Position) {
         let has_it = |metrics: &RaftMetrics<Cfg<R>>| {
             *metrics.membership_config.log_id() >= Some(position)
                 && *metrics.committed_membership_config.log_id() >= Some(position)
         };
-        // An error means that the node is stopping or slow. The change is made all the same.
+        // An error means that the member is stopping or slow. The change is made all the same.
         let _ = self.raft.wait(Some(REPORT_DEADLINE)).metrics(has_it, "a change of members").await;
     }
 
@@ -188,7 +188,7 @@ impl<R: ServiceRt> Consensus<R> {
     }
 }
 
-/// What this node knows about the members, from the library's last report.
+/// What this member knows about the members, from the library's last report.
 pub(super) struct View<R: ServiceRt> {
     id: u64,
     answers_within: Duration,

@@ -9,7 +9,7 @@ pub(crate) const SNAPSHOT_EVERY: u64 = 5_000;
 /// Entries that are kept after a snapshot, so that a follower that was away briefly gets them from the log.
 const LOG_KEPT: u64 = 1_000;
 
-/// The settings for one node. Tests have another `snapshot_every` than [`SNAPSHOT_EVERY`].
+/// The settings for one member. Tests have another `snapshot_every` than [`SNAPSHOT_EVERY`].
 pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
     let timeout_ms = timing.election_timeout().as_millis() as u64;
     let config = Config {

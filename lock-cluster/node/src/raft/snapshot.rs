@@ -8,9 +8,9 @@
 //! ```
 //!
 //! **It is only replaced by a newer one.** A snapshot can be finished after a newer one was received from the leader. If the
-//! older one replaced it, the log between the two would be missing, and the node could not start again.
+//! older one replaced it, the log between the two would be missing, and the member could not start again.
 //!
-//! A damaged snapshot stops the node at its start. Continuing without it would forget acknowledged locks.
+//! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

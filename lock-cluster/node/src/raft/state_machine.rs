@@ -21,11 +21,11 @@ use super::types::{Cfg, Membership, Meta, Position, Snapshot};
 use crate::replica::{BatchContent, ClusterClock, Replica};
 use crate::runtime::ServiceRt;
 
-/// After so long, applying entries lets other tasks run. A node that catches up applies thousands of entries, and has to
+/// After so long, applying entries lets other tasks run. A member that catches up applies thousands of entries, and has to
 /// answer heartbeats meanwhile.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(10);
 
-/// Connects one node's replica to the consensus library.
+/// Connects one member's replica to the consensus library.
 pub struct StateMachine<R: ServiceRt> {
     replica: Arc<Replica>,
     clock: Arc<ClusterClock<R>>,
@@ -46,8 +46,8 @@ impl<R: ServiceRt> StateMachine<R> {
 }
 
 impl<R: ServiceRt> StateMachine<R> {
-    /// A state that breaks its own rules panics. That would end one task of the library, and leave a node that looks alive and
-    /// applies nothing. An error stops the node.
+    /// A state that breaks its own rules panics. That would end one task of the library, and leave a member that looks alive and
+    /// applies nothing. An error stops the member.
     fn apply_batch(&self, index: u64, term: u64, content: BatchContent) -> io::Result<Vec<Reply>> {
         let apply = AssertUnwindSafe(|| self.replica.apply(index, term, content));
         catch_unwind(apply).map_err(|panic| {

@@ -1,4 +1,4 @@
-//! How this node sees the cluster, from the consensus library's last report, which is at most a heartbeat old.
+//! How this member sees the cluster, from the consensus library's last report, which is at most a heartbeat old.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
@@ -15,7 +15,7 @@ use crate::replica::Replica;
 use crate::runtime::ServiceRt;
 
 impl<R: ServiceRt> Consensus<R> {
-    /// This node's view of the cluster, with what its replica contains.
+    /// This member's view of the cluster, with what its replica contains.
     pub(crate) fn status(&self, replica: &Replica, commands_queued: usize) -> ClusterStatus {
         // Copied, because the reference holds a lock that the library needs.
         let metrics: RaftMetrics<Cfg<R>> = self.raft.metrics().borrow_watched().clone();

@@ -1,4 +1,4 @@
-//! The end of this node's log, for people to read.
+//! The end of this member's log, for people to read.
 //!
 //! The replica remembers what the last applied entries did. The entries behind them are read from the log: they are not
 //! applied yet, and on a leader that is cut off they never will be.

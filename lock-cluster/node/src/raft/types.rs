@@ -135,7 +135,7 @@ pub struct PeerNode {
 pub struct Batch(Bytes);
 
 impl Batch {
-    /// The first byte of every batch. A node that finds another one is too old for the log, and stops.
+    /// The first byte of every batch. A member that finds another one is too old for the log, and stops.
     const FORMAT: u8 = 2;
 
     /// Encodes commands.

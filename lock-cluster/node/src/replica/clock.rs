@@ -7,7 +7,7 @@
 //!
 //! and applying the batch keeps the later of that and the time in the state. Therefore time never goes back. During an
 //! election it stands still, which makes sessions live longer and never shorter. A leader that was stopped and continues
-//! cannot end sessions: the other nodes have a higher term by then and refuse its entries.
+//! cannot end sessions: the other members have a higher term by then and refuse its entries.
 //!
 //! Before its first entry is applied, a new leader does not know the time. Its batches carry zero, "no time has passed".
 
@@ -17,7 +17,7 @@ use lock_core::ClusterTime;
 
 use crate::runtime::ServiceRt;
 
-/// The clock of one node. It also runs on followers, because any of them may lead next.
+/// The clock of one member. It also runs on followers, because any of them may lead next.
 pub struct ClusterClock<R: ServiceRt> {
     start: Mutex<Option<Start<R>>>,
 }

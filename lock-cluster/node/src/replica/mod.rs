@@ -1,10 +1,10 @@
-//! One node's copy of the replicated state, and the requests that wait for a change of it.
+//! One member's copy of the replicated state, and the requests that wait for a change of it.
 //!
 //! One mutex protects both. It is held while one log entry is applied, and never across an `.await`. After that the same
 //! thread wakes the requests whose locks were granted, so that a contended lock is handed over at once.
 //!
 //! A panic here means that the state broke its own rules. The mutex stays poisoned, and every later use of the replica
-//! panics as well: such a node must not answer any more.
+//! panics as well: such a member must not answer any more.
 
 mod clock;
 mod recent;
@@ -34,7 +34,7 @@ pub struct BatchContent {
     pub commands: Vec<Command>,
 }
 
-/// The replica of one node.
+/// The replica of one member.
 #[derive(Default)]
 pub struct Replica {
     inner: Mutex<Inner>,
@@ -112,7 +112,7 @@ impl Replica {
     }
 
     /// Replaces the state by that of a snapshot, and returns the old one. Only followers receive snapshots, so all waits
-    /// on this node end.
+    /// on this member end.
     pub(crate) fn replace(&self, state: LockState, index: Option<u64>) -> LockState {
         let mut inner = self.lock();
         inner.waiters.end_before(u64::MAX);
@@ -122,12 +122,12 @@ impl Replica {
         mem::replace(&mut inner.state, state)
     }
 
-    /// Reads this node's state, which may be older than the cluster's: see `LockService::read`.
+    /// Reads this member's state, which may be older than the cluster's: see `LockService::read`.
     pub fn look<T>(&self, look: impl FnOnce(&LockState) -> T) -> T {
         look(&self.lock().state)
     }
 
-    /// How many requests at this node wait for a lock.
+    /// How many requests at this member wait for a lock.
     pub(crate) fn waiting(&self) -> usize {
         self.lock().waiters.len()
     }
@@ -148,7 +148,7 @@ impl Replica {
         self.lock().waiters.forget((session_id, acquire_id), delivery);
     }
 
-    /// Commands that abandon all queued acquires for which no request waits on this node. A new leader uses them. A client
+    /// Commands that abandon all queued acquires for which no request waits on this member. A new leader uses them. A client
     /// that repeats its acquire in time has a new delivery, and keeps its place.
     pub(crate) fn unattended(&self) -> Vec<Command> {
         let inner = self.lock();
@@ -167,6 +167,6 @@ impl Replica {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("applying panicked before: this node's state cannot be trusted")
+        self.inner.lock().expect("applying panicked before: this member's state cannot be trusted")
     }
 }

@@ -1,4 +1,4 @@
-//! The requests that wait on this node for a lock, and how each gets its answer.
+//! The requests that wait on this member for a lock, and how each gets its answer.
 //!
 //! A request is registered **before** its acquire is proposed, or the grant could be applied before anything waits for
 //! it. It is found by `(session, acquire id)`, which events carry. A client that repeats an acquire over a second
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use lock_core::{AcquireAnswer, AcquireId, Delivery, Event, SessionId};
 use tokio::sync::oneshot;
 
-/// Requests that may wait. A node works on 16,384 requests at once; the rest is for those that keep sessions alive and
+/// Requests that may wait. A member works on 16,384 requests at once; the rest is for those that keep sessions alive and
 /// release locks.
 pub(super) const WAITERS_MAX: usize = 12_288;
 
@@ -21,7 +21,7 @@ type Attempt = (SessionId, AcquireId);
 
 struct Waiter {
     delivery: Delivery,
-    /// The term in which this node led when the acquire arrived.
+    /// The term in which this member led when the acquire arrived.
     term: u64,
     wake: oneshot::Sender<AcquireAnswer>,
 }

@@ -22,11 +22,11 @@ use crate::timing::Timing;
 /// has granted an unknown number of tokens after the backup was made.
 const RESTORE_MARGIN: u64 = 1 << 32;
 
-/// How often the node looks for unfinished changes of members.
+/// How often the member looks for unfinished changes of members.
 const MEMBERSHIP_CHECK: Duration = Duration::from_millis(500);
 
 impl<R: ServiceRt> LockService<R> {
-    /// This node's view of the cluster, at once and without asking the others.
+    /// This member's view of the cluster, at once and without asking the others.
     pub fn status(&self) -> ClusterStatus {
         self.inner.consensus.status(&self.inner.replica, self.inner.queue.len())
     }
@@ -40,14 +40,14 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.timing
     }
 
-    /// The end of this node's log, and some entries from the index `from` on.
+    /// The end of this member's log, and some entries from the index `from` on.
     pub(crate) fn log_tail(&self, from: Option<u64>) -> Result<LogTail, Problem> {
-        // A log that cannot be read was closed, or has failed, which stops the node.
+        // A log that cannot be read was closed, or has failed, which stops the member.
         let tail = self.inner.consensus.tail(&self.inner.replica, from);
         tail.map_err(|error| Problem::new(Reason::ShuttingDown, format!("the log cannot be read: {error}")))
     }
 
-    /// How often the log has called fdatasync since this node's start.
+    /// How often the log has called fdatasync since this member's start.
     pub(crate) fn log_syncs(&self) -> u64 {
         self.inner.consensus.log_syncs()
     }

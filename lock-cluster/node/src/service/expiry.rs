@@ -1,7 +1,7 @@
 //! Ends sessions and waits whose deadline has passed.
 //!
 //! The replicated state has no clock: its time passes when a command with a later timestamp is applied. This task
-//! runs on every node and acts only on the leader. It proposes `Expire`, and applying that ends what is due. A
+//! runs on every member and acts only on the leader. It proposes `Expire`, and applying that ends what is due. A
 //! keep-alive that is ordered before the `Expire` therefore wins on every replica. A leader that was replaced without
 //! noticing cannot end anything, because its proposal is never committed.
 //!
@@ -38,7 +38,7 @@ pub(super) struct Expiry<R: ServiceRt> {
     clock: Arc<ClusterClock<R>>,
     replica: Arc<Replica>,
     queue: Arc<Queue>,
-    /// The last term in which this node has led.
+    /// The last term in which this member has led.
     led: Option<u64>,
 }
 
@@ -89,7 +89,7 @@ async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queu
     let unattended = replica.unattended();
     R::sleep(within).await;
     for commands in unattended.chunks(BATCH) {
-        // Without effect if this node does not lead any more: the next leader does the same.
+        // Without effect if this member does not lead any more: the next leader does the same.
         commands.iter().cloned().for_each(|abandon| queue.tell(abandon));
         R::sleep(BATCH_PAUSE).await;
     }

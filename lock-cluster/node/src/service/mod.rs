@@ -1,15 +1,15 @@
-//! The lock service of one node: calls become commands, and the replies to commands become answers.
+//! The lock service of one member: calls become commands, and the replies to commands become answers.
 //!
 //! ```text
 //!  http ──► LockService ──► Queue ──► Batcher ──► raft (one log entry per batch)
 //!               ▲                                   │ committed
 //!               │  wakes the waiting request        ▼
-//!               └─────────────────────────────── replica (on every node)
+//!               └─────────────────────────────── replica (on every member)
 //!                                                   │
 //!            Expiry (leader only) ◄─────────────────┘ proposes `Expire` when a deadline has passed
 //! ```
 //!
-//! * **Nothing is decided here.** Applying a command decides who gets a lock and which session has ended, on every node
+//! * **Nothing is decided here.** Applying a command decides who gets a lock and which session has ended, on every member
 //!   alike.
 //! * **The outcome of a proposed command is unknown until it is applied.** It is never reported as failed.
 //! * **A dropped request leaves nothing behind.** Dropping an acquire removes it from the queue, or releases a grant
@@ -53,13 +53,13 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 /// How long after the end of a wait its end must have been applied: longer than an election. After that the outcome is
 /// reported as unknown.
 const WAIT_GRACE: Duration = Duration::from_secs(5);
-/// How often a waiting request checks whether this node still reaches a majority.
+/// How often a waiting request checks whether this member still reaches a majority.
 const CONTACT_CHECK: Duration = Duration::from_secs(1);
 /// How long a client may take to repeat an acquire after an unknown outcome or a change of leader. The Rust client needs two
 /// seconds at most.
 const REPEAT_WITHIN: Duration = Duration::from_secs(5);
 
-/// The lock service of one node. Clones share it.
+/// The lock service of one member. Clones share it.
 pub struct LockService<R: ServiceRt = Tokio> {
     inner: Arc<Inner<R>>,
 }
@@ -78,7 +78,7 @@ impl<R: ServiceRt> Clone for LockService<R> {
 }
 
 impl<R: ServiceRt> LockService<R> {
-    /// Starts the tasks of the service on a node whose consensus is running.
+    /// Starts the tasks of the service on a member whose consensus is running.
     pub fn start(
         consensus: Consensus<R>,
         replica: Arc<Replica>,
@@ -96,7 +96,7 @@ impl<R: ServiceRt> LockService<R> {
         Self { inner: Arc::new(Inner { consensus, replica, queue, stopped }) }
     }
 
-    /// Stops the tasks. All waiting and later requests get the answer that the node is shutting down.
+    /// Stops the tasks. All waiting and later requests get the answer that the member is shutting down.
     pub fn stop(&self) {
         self.inner.stopped.cancel();
         self.inner.replica.end_waits_before(u64::MAX);
@@ -198,7 +198,7 @@ impl<R: ServiceRt> LockService<R> {
         let delivery = Delivery::new(R::thread_rng().next_u64());
         let mut woken = replica
             .register(session_id, acquire_id, delivery, term)
-            .ok_or_else(|| Problem::new(Reason::Overloaded, "too many acquires wait at this node"))?;
+            .ok_or_else(|| Problem::new(Reason::Overloaded, "too many acquires wait at this member"))?;
         let mut abandon = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
 
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
@@ -235,7 +235,7 @@ impl<R: ServiceRt> LockService<R> {
                 Ok(Err(_ended)) if self.inner.stopped.is_cancelled() => {
                     return Err(Reason::ShuttingDown.into());
                 }
-                // Another node leads, or this one again in a later term.
+                // Another member leads, or this one again in a later term.
                 Ok(Err(_ended)) => {
                     let elsewhere = self.inner.consensus.leading().err();
                     return Err(elsewhere.unwrap_or_else(|| Reason::OutcomeUnknown.into()));

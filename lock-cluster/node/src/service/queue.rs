@@ -4,14 +4,14 @@
 //! [`Queue`], and the [`Collector`] takes all that are there for one entry. They keep their order: a keep-alive that arrived
 //! before an `Expire` wins. What makes the entries fewer:
 //!
-//! * Before it takes the commands, the collector lets the node's other tasks run a few times ([`TURNS_MIN`]). So calls that have
+//! * Before it takes the commands, the collector lets the member's other tasks run a few times ([`TURNS_MIN`]). So calls that have
 //!   arrived on a socket become part of this entry.
 //! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an acquire that has to
 //!   wait for the lock anyway: it goes with the release that it waits for.
 //! * A client can allow a batching delay. Its release may then be delayed while no request waits for that lock, and its acquire
 //!   while the cluster is busy (decision 0028).
 //!
-//! The queue is bounded. A part of it is reserved for the node's own commands, which make room.
+//! The queue is bounded. A part of it is reserved for the member's own commands, which make room.
 
 #[cfg(test)]
 mod tests;
@@ -44,7 +44,7 @@ const TURNS_MIN: usize = 2;
 const TURNS_MAX: usize = 24;
 /// Commands of clients that may wait.
 const QUEUE_MAX: usize = 8_192;
-/// Room for the node's own commands.
+/// Room for the member's own commands.
 const RESERVE: usize = 4_096;
 
 pub(super) type Answer = Result<Reply, Problem>;
@@ -97,7 +97,7 @@ impl Queue {
         Ok(answered)
     }
 
-    /// Adds a command of the node itself, also when the queue is full for clients.
+    /// Adds a command of the member itself, also when the queue is full for clients.
     pub(super) fn ask_from_reserve(&self, command: Command) -> Result<oneshot::Receiver<Answer>, Problem> {
         let (answer, answered) = oneshot::channel();
         self.put(Proposal { command, answer: Some(answer), delay_max: Duration::ZERO })?;
@@ -230,7 +230,7 @@ fn delay_max(state: &LockState, command: &Command, batching: Batching) -> Durati
     }
 }
 
-/// Whether the command is an acquire that has to wait for another one, as far as this node has applied the log.
+/// Whether the command is an acquire that has to wait for another one, as far as this member has applied the log.
 fn has_to_wait(state: &LockState, command: &Command) -> bool {
     match command {
         Command::Acquire { session_id, acquire_id, names, wait, .. } if *wait > WaitMs::ZERO => {

@@ -93,7 +93,7 @@ impl Machine {
         let links = Links { spares: spares.clone(), plant: self.plant };
         let consensus = Consensus::start(self.id, &self.members, log, machine, links, self.snapshot_every)
             .await
-            .expect("a node starts with everything that a crash can leave on its disk");
+            .expect("a member starts with everything that a crash can leave on its disk");
         for spares in spares.into_values() {
             drop(SimRt::spawn(spares.stand_by(consensus.clone())));
         }

@@ -50,15 +50,15 @@ pub(crate) struct ServiceView {
     pub(crate) detail: Option<String>,
 }
 
-/// One lock node.
+/// One member of the lock cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct NodeView {
     #[serde(flatten)]
     pub(crate) instance: InstanceView,
-    /// Missing if the node does not respond.
+    /// Missing if the member does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<ClusterStatus>,
-    /// The instance that hosts the node, or `last-ticket` if the whole shop is one process. Missing if the node is a
+    /// The instance that hosts the member, or `last-ticket` if the whole shop is one process. Missing if the member is a
     /// program of its own, or has never responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hosted_by: Option<String>,
@@ -75,11 +75,11 @@ impl NodeView {
 pub(crate) struct ClusterView {
     /// The leader of the highest term. It can grant locks only if `connected` is a majority of `voters`.
     pub(crate) leader: Option<u64>,
-    /// The highest term of any node.
+    /// The highest term of any member.
     pub(crate) term: u64,
     /// The leader and the voters that answer it. Without a leader, the voters that are not known to be down.
     pub(crate) connected: usize,
-    /// The ids of the leader and of the voters that answer it. Empty if no node of the highest term says that it leads.
+    /// The ids of the leader and of the voters that answer it. Empty if no member of the highest term says that it leads.
     #[serde(default)]
     pub(crate) connected_ids: Vec<u64>,
     /// The members that vote.
@@ -88,7 +88,7 @@ pub(crate) struct ClusterView {
 }
 
 impl ClusterView {
-    /// Combines the reports of the nodes. They may disagree during an election; the highest term is right.
+    /// Combines the reports of the members. They may disagree during an election; the highest term is right.
     pub(crate) fn of(nodes: Vec<NodeView>) -> Self {
         let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
         let term = statuses().map(|status| status.term).max().unwrap_or(0);

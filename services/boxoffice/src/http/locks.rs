@@ -1,4 +1,4 @@
-//! Shows the lock cluster and its locks. Everything that changes them is on the nodes' own ports.
+//! Shows the lock cluster and its locks. Everything that changes them is on the members' own ports.
 //!
 //! Everyone may read these routes. Billing's locks are named after purchases, and the id of a purchase is enough to cancel
 //! it. So a list shows only the end of such a name, and cannot be searched by its beginning.
@@ -20,15 +20,15 @@ use crate::upstream;
 
 /// How billing's locks begin. The id of a purchase follows.
 const PAYMENT: &str = "payment/";
-/// How long one node may take.
+/// How long one member may take.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How a node sees the cluster, and where the node runs.
+/// How a member sees the cluster, and where it runs.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(super) struct NodeStatus {
     #[serde(flatten)]
     status: ClusterStatus,
-    /// The program that hosts the node.
+    /// The program that hosts the member.
     hosted_by: Option<String>,
     /// How far the other members are from this one. Empty if it has not measured that.
     #[serde(default)]
@@ -42,14 +42,14 @@ struct MemberRoundTrip {
     round_trip_ms: Option<f64>,
 }
 
-/// The part of a list's query that the front door checks. The node checks the rest.
+/// The part of a list's query that the front door checks. The member checks the rest.
 #[derive(Deserialize)]
 pub(super) struct Search {
     #[serde(default)]
     prefix: String,
 }
 
-/// Show the lock cluster as its leader sees it, or another node if there is no leader.
+/// Show the lock cluster as its leader sees it, or another member if there is no leader.
 #[utoipa::path(
     get, path = "/v1/cluster", tag = "locks", operation_id = "show_cluster",
     responses((status = 200, body = NodeStatus, description = "Members, log and counts"))
@@ -106,7 +106,7 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     read(&state, request).await.map(Json)
 }
 
-/// Sends the request to the healthiest nodes, the last known leader first. Only the fields of `T` reach the client.
+/// Sends the request to the healthiest members, the last known leader first. Only the fields of `T` reach the client.
 async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
     let mut request = upstream::copy(request).await?;
     // The answer to `HEAD` would have no body to read.
@@ -121,7 +121,7 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
         causes.push(match node.send(&request, TIMEOUT).await {
             Ok(response) if response.status().is_success() => match serde_json::from_slice(response.body()) {
                 Ok(answer) => return Ok(answer),
-                Err(_) => "not the answer of a lock node".to_owned(),
+                Err(_) => "not the answer of a member".to_owned(),
             },
             Ok(response) => match Problem::decode(response.status(), response.headers(), response.body()) {
                 problem if problem.status == StatusCode::BAD_REQUEST => return Err(problem),
@@ -131,5 +131,5 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
         });
     }
     Err(Problem::busy("lock-cluster-unavailable", Duration::from_secs(1))
-        .detail(format!("no lock node could answer ({})", causes.join("; "))))
+        .detail(format!("no member of the lock cluster could answer ({})", causes.join("; "))))
 }

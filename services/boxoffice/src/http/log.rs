@@ -1,4 +1,4 @@
-//! `GET /v1/cluster/log`: the last entries of every lock node, side by side.
+//! `GET /v1/cluster/log`: the last entries of each member, side by side.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::state::AppState;
 
-/// How long a node may take. A container that was killed does not refuse the connection.
+/// How long a member may take. A container that was killed does not refuse the connection.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize, IntoParams)]
@@ -24,14 +24,14 @@ pub(super) struct LogQuery {
     from: Option<i64>,
 }
 
-/// The logs of the lock nodes.
+/// The logs of the lock cluster's members.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Logs {
-    /// Without the nodes that did not answer.
+    /// Without the members that did not answer.
     nodes: Vec<LogTail>,
 }
 
-/// Show the end of each lock node's log.
+/// Show the end of the log of each member of the lock cluster.
 ///
 /// These are its last 16 entries that change a lock, the leader or the members, and up to 8 that it has not applied
 /// yet. An entry shows only one of its actions, so you may not see the release of a lock.

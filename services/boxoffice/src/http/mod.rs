@@ -98,7 +98,7 @@ struct TopologyQuery {
     fresh: Option<bool>,
 }
 
-/// Show the instances of all services and the nodes of the lock cluster, as the last check found them.
+/// Show the instances of all services and the members of the lock cluster, as the last check found them.
 ///
 /// A member of the cluster counts as connected for 1.5 seconds after its last answer to the leader.
 #[utoipa::path(

@@ -58,7 +58,7 @@ export function show() {
   const [look, words] = describeMajority(now);
   // Without a majority, the list of locks cannot be read and is out of date.
   byId("locks").hidden = look !== "good";
-  chip("leader", look, look === "good" ? t("node {0} leads in term {1}", leader, term) : words);
+  chip("leader", look, look === "good" ? t("member {0} leads in term {1}", leader, term) : words);
   const isWell = look === "good" && up > 0 && up === all.length && services.every(({ instances }) => instances.length > 0);
   chip("instances", isWell ? "good" : "unsure", t("{0} of {1} instances ready", up, all.length));
   if (isWell && !wasWell) dismiss("outage");
@@ -69,8 +69,8 @@ export function show() {
 function showNode({ status, hosted_by: host }, id, now) {
   if (!cards.has(id)) {
     const [place, role, details] = [make("small", { class: "host" }), make("span"), make("small")];
-    const drawing = picture(t("Lock node"), [icon("crown", 0, -27, 0.8, "crown"), icon("member", 0, 0)], [-26, -52, 52, 78]);
-    const card = make("li", {}, drawing, make("strong", {}, t("Node {0}", id)), place, role, details, faults.isolation(id));
+    const drawing = picture(t("Member"), [icon("crown", 0, -27, 0.8, "crown"), icon("member", 0, 0)], [-26, -52, 52, 78]);
+    const card = make("li", {}, drawing, make("strong", {}, t("Member {0}", id)), place, role, details, faults.isolation(id));
     cards.set(id, { card, place, role, details });
     byId("nodes").append(card);
   }

@@ -48,6 +48,13 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
     await phone.close();
   });
 
+  await t.test("both languages call a server of the lock cluster a member", async () => {
+    // By the previous test, these tables have each text of the page in both languages.
+    const texts = await page.evaluate(async () => Object.entries((await import("/assets/words.js")).SPANISH).flat());
+    texts.push(...["en", "es"].flatMap((language) => read(`page/talk/script/${language}.js`).split("\n")));
+    assert.deepEqual(texts.filter((text) => /(?<!-)\bnod[eo]s?\b/i.test(text)), []);
+  });
+
   await t.test("a new strategy of the server is in the right menus, in English until it has a translation", async () => {
     const added = [{ name: "risky", label: "risky: a new mistake", isSafe: false }, { name: "sound", label: "sound: a new lock", isSafe: true }];
     const visitor = await visit("/buy?lang=es");

@@ -32,11 +32,11 @@ use crate::service::Batching;
 const ACQUIRES_MAX: usize = 4_096;
 /// All calls in progress. However many acquires a client has waiting, it can keep its sessions alive and release locks.
 const CALLS_MAX: usize = 2 * ACQUIRES_MAX;
-/// When so many bytes wait to be written, the node stops reading.
+/// When so many bytes wait to be written, the member stops reading.
 const OUT_BYTES_MAX: usize = 256 << 10;
 /// The read buffer, which an idle pipe keeps.
 const READ_BYTES: usize = 8 << 10;
-/// How long the last answers may take when the node stops.
+/// How long the last answers may take when the member stops.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Serves an upgraded connection. `read` was received together with the upgrade.

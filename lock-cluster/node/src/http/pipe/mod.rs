@@ -1,4 +1,4 @@
-//! The node's end of the pipe: the calls of a session in binary, many at once over one connection.
+//! The member's end of the pipe: the calls of a session in binary, many at once over one connection.
 //!
 //! `GET /v1/pipe` with the right `Upgrade` is answered with 101, and from then on a separate task serves the connection
 //! (`connection.rs`). The crate [`lock_api`] describes the protocol.
@@ -27,7 +27,7 @@ pub(super) use self::connection::answer;
 use super::Api;
 use crate::service::Batching;
 
-/// The pipes of a node, and what is measured of them. Clones share it.
+/// The pipes of a member, and what is measured of them. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Pipes {
     tasks: TaskTracker,

@@ -1,4 +1,4 @@
-//! The log of real nodes: the `raft-log` crate, a write-ahead log in several files with one writer thread.
+//! The log of real members: the `raft-log` crate, a write-ahead log in several files with one writer thread.
 //!
 //! Its settings, and why:
 //!
@@ -8,7 +8,7 @@
 //!   open file in memory: with the default of 1 GiB, that much memory would hold purged entries.
 //! * The replay buffer is small. The default allocates 64 MiB to open a log of three entries.
 //! * A record that ends with the file is cut off when the log is opened. A crash leaves such a record, and it was never
-//!   acknowledged. Any other damage stops the node at its start.
+//!   acknowledged. Any other damage stops the member at its start.
 //!
 //! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut off. So each
 //! value has its length twice, the second time inverted.
@@ -59,7 +59,7 @@ impl DiskLog {
             watching.begin_write();
             let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
             let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);
-            // After an error, `done` is dropped. That fails its flushes, which stops the node.
+            // After an error, `done` is dropped. That fails its flushes, which stops the member.
             if let Err(error) = log.flush(true, Some(on_flush)) {
                 tracing::error!(%error, "the log cannot be written");
             }
@@ -147,7 +147,7 @@ impl LogDevice for DiskLog {
     }
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
-        // Not flushed: the next append does that. If it is lost, a restarted node learns it from the leader. A flush of its
+        // Not flushed: the next append does that. If it is lost, a restarted member learns it from the leader. A flush of its
         // own would double the number of fsyncs.
         self.log().commit(Record(committed)).map(drop)
     }

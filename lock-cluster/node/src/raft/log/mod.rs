@@ -2,7 +2,7 @@
 //!
 //! 1. An append can be read when `append` returns, and is reported as flushed after its fsync, in order. The leader does not
 //!    count itself into the majority before that.
-//! 2. A vote is on disk before `save_vote` returns. A node that forgot its vote could vote twice, and one
+//! 2. A vote is on disk before `save_vote` returns. A member that forgot its vote could vote twice, and one
 //!    term could have two leaders.
 //! 3. The log has no gaps.
 
@@ -32,10 +32,10 @@ use crate::runtime::ServiceRt;
 
 /// The size of the entries in one request to a follower. With the largest entry added, it still fits into a frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Entries that are read at once to be applied, so that a node that catches up does not read its whole log into memory.
+/// Entries that are read at once to be applied, so that a member that catches up does not read its whole log into memory.
 const APPLY_ENTRIES_MAX: u64 = 64;
 
-/// The log of one node. Clones share it.
+/// The log of one member. Clones share it.
 pub struct LogStore<R> {
     /// `None` after [`LogStore::close`].
     device: Arc<Mutex<Option<Box<dyn LogDevice>>>>,

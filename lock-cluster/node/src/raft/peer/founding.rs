@@ -78,7 +78,7 @@ impl Founding {
                 logged = Instant::now();
                 tracing::warn!(
                     cluster.id = self.network.identity.cluster().map(tracing::field::display),
-                    "this node has nothing of the cluster's log, and waits for its leader. If it is a new member, add it \
+                    "this process has nothing of the cluster's log, and waits for its leader. If it is a new member, add it \
                      (lockctl members add). Otherwise, check that the other members run, and read their logs"
                 );
             }
@@ -119,7 +119,7 @@ impl Founding {
                 tracing::warn!(
                     ?missing,
                     "the cluster is founded when all members have answered. Check that the missing ones run, and that this \
-                     node can reach their addresses in --member"
+                     member can reach their addresses in --member"
                 );
             }
             sleep(ASK_EVERY).await;

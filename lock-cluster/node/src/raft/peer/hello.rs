@@ -71,7 +71,7 @@ pub(super) enum Refusal {
 
 /// This node was refused.
 #[derive(Debug, thiserror::Error)]
-#[error("the peer refused this node: {0}")]
+#[error("the peer refused this member: {0}")]
 struct Refused(Refusal);
 
 /// Whether this node was refused because it has lost its disk.
@@ -93,7 +93,7 @@ pub(super) async fn introduce(
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
     match refusal {
         Some(Refusal::LostDisk) if !is_recorded => Err(denied(
-            "the peer says that this node has lost its disk, but its own is not the one that the log records",
+            "the peer says that this member has lost its disk, but its own is not the one that the log records",
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
         None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),

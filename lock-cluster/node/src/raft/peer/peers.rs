@@ -160,7 +160,7 @@ impl Peers {
         self.expelled.send_if_modified(|expelled| {
             let is_first = expelled.is_none();
             if is_first {
-                tracing::error!(why, "this node must stop");
+                tracing::error!(why, "this member must stop");
                 *expelled = Some(why);
             }
             is_first

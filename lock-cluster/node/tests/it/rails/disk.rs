@@ -214,7 +214,7 @@ async fn a_node_without_room_on_its_disk_says_so_and_stops_and_has_lost_nothing(
     assert!(acknowledged.len() > 50, "it had room for more than {}", acknowledged.len());
     assert!(!fleet.end(0).await.success());
     let log = fleet.log(0);
-    assert!(log.contains("the node had to stop") && log.contains("File too large"), "{log}");
+    assert!(log.contains("the member had to stop") && log.contains("File too large"), "{log}");
 
     // There is room again.
     fleet.start_all().await;
@@ -241,7 +241,7 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
     let acknowledged = until_the_end(&fleet, &sessions).await;
     println!("{} grants were acknowledged", acknowledged.len());
     assert!(acknowledged.len() > 50, "it had room for more");
-    fleet.says(&[0], "the node had to stop").await;
+    fleet.says(&[0], "the member had to stop").await;
     fleet.says(&[0], "No space left on device").await;
 
     fleet.give_room(0);

@@ -148,7 +148,7 @@ async function showRoundTrip() {
   /** @type {{ round_trip_ms: number | null }[]} */
   const measured = body?.round_trips ?? [];
   const times = measured.flatMap(({ round_trip_ms: time }) => time ?? []);
-  const words = t("Measured round trip to the nearest node: {0}", times.length ? ms(Math.min(...times)) : "?");
+  const words = t("Measured round trip to the nearest member: {0}", times.length ? ms(Math.min(...times)) : "?");
   say(find("#round-trip"), faults.stateOf(POINT) ? words : t("This shop cannot delay the messages."));
 }
 

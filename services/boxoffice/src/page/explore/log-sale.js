@@ -51,7 +51,7 @@ async function buyWithoutLeader(eventId, tell, cleared) {
   if (!leader) tell(t("There is no leader to isolate."));
   if (!leader || !(await faults.set(`raft.peer/${leader}`, { effect: "error=503" }))) return false;
   const bought = buy("Ben", eventId, "unique", cleared);
-  tell(t("Then node {0} was isolated.", leader));
+  tell(t("Then member {0} was isolated.", leader));
   tell(await bought);
   return true;
 }

@@ -75,13 +75,13 @@ function addButton(id) {
   const [term, button] = [make("span"), faults.isolation(id)];
   button.addEventListener("click", () => watch.moveOn());
   terms.set(id, term);
-  find("#log-nodes").append(make("li", {}, make("strong", {}, t("Node {0}", id)), term, button));
+  find("#log-nodes").append(make("li", {}, make("strong", {}, t("Member {0}", id)), term, button));
 }
 
 function lesson() {
-  if (shown?.fate === "stuck") return t("Node {0} cannot commit its entry without a majority.", shown.members[0].id);
-  if (shown?.fate === "replaced") return t("Node {0} has replaced its entry with that of the new leader.", shown.members[0].id);
-  return t("An entry counts when a majority of the nodes has it.");
+  if (shown?.fate === "stuck") return t("Member {0} cannot commit its entry without a majority.", shown.members[0].id);
+  if (shown?.fate === "replaced") return t("Member {0} has replaced its entry with that of the new leader.", shown.members[0].id);
+  return t("An entry counts when a majority of the members has it.");
 }
 
 /** Ends the last sale, and removes its story. */

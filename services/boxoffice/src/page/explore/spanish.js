@@ -86,7 +86,7 @@ Object.assign(SPANISH, {
   "No lock is held.": "No hay bloqueos.",
   "no holder yet": "aún sin dueño",
   "{0} waiting": "{0} en espera",
-  "node {0} leads in term {1}": "líder: nodo {0}, mandato {1}",
+  "member {0} leads in term {1}": "líder: miembro {0}, mandato {1}",
   "no instance": "sin instancias",
   "{0} of {1} instances ready": "{0} de {1} instancias listas",
   "live": "en vivo",
@@ -233,11 +233,11 @@ Object.assign(SPANISH, {
   // the view "Log"
   "One buyer": "Un comprador",
   "Isolate the leader during the sale": "Aislar al líder durante la venta",
-  "An entry counts when a majority of the nodes has it.": "Una entrada cuenta cuando la tiene la mayoría de los nodos.",
-  "Node {0} cannot commit its entry without a majority.": "El nodo {0} no puede confirmar su entrada sin mayoría.",
-  "Node {0} has replaced its entry with that of the new leader.": "El nodo {0} sustituyó su entrada por la del nuevo líder.",
+  "An entry counts when a majority of the members has it.": "Una entrada cuenta cuando la tiene la mayoría de los miembros.",
+  "Member {0} cannot commit its entry without a majority.": "El miembro {0} no puede confirmar su entrada sin mayoría.",
+  "Member {0} has replaced its entry with that of the new leader.": "El miembro {0} sustituyó su entrada por la del nuevo líder.",
   "There is no leader to isolate.": "No hay líder que aislar.",
-  "Then node {0} was isolated.": "Luego se aisló el nodo {0}.",
+  "Then member {0} was isolated.": "Luego se aisló el miembro {0}.",
   "{0} got a ticket after {1}.": "{0} compró en {1}.",
   "{0} had no ticket after {1}.": "{0} no tenía boleto tras {1}.",
   "Audit: {0}.": "Auditoría: {0}.",
@@ -268,9 +268,9 @@ Object.assign(SPANISH, {
 
   // the panel "Distance"
   "Distance": "Distancia",
-  "What does the distance between the lock nodes cost?": "¿Cuánto cuesta la distancia entre los nodos de bloqueo?",
+  "What does the distance between the lock cluster’s members cost?": "¿Cuánto cuesta la distancia entre los miembros del clúster de bloqueo?",
   "Measure": "Medir",
-  "Where the nodes are": "Dónde están los nodos",
+  "Where the members are": "Dónde están los miembros",
   "One purchase": "Una compra",
   "Sales per second of one event": "Ventas por segundo de un evento",
   "No delay": "Sin retraso",
@@ -280,8 +280,8 @@ Object.assign(SPANISH, {
   "round trip: +{0}": "ida y vuelta: +{0}",
   "raft: three locks": "raft: tres bloqueos",
   "atomic: no lock": "atomic: sin bloqueo",
-  "Measured round trip to the nearest node: {0}": "Ida y vuelta medida al nodo más cercano: {0}",
+  "Measured round trip to the nearest member: {0}": "Ida y vuelta medida al miembro más cercano: {0}",
   "This shop cannot delay the messages.": "Esta tienda no puede retrasar los mensajes.",
-  "Only the messages between the nodes are delayed. The services and the database stay beside the leader.":
-    "Solo se retrasan los mensajes entre los nodos. Los servicios y la base de datos siguen junto al líder.",
+  "Only the messages between the members are delayed. The services and the database stay beside the leader.":
+    "Solo se retrasan los mensajes entre los miembros. Los servicios y la base de datos siguen junto al líder.",
 });

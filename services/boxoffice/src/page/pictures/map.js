@@ -63,7 +63,7 @@ function drawCluster(hosts, isEmbedded) {
   return group("",
     line(`M${left} ${top}V536q0 22 22 22H${right - 22}q22 0 22-22V${top}M${middle} ${top}V558`, "thick gold"),
     ...places.map((x) => icon("member", x, isEmbedded ? top : 558, isEmbedded ? 1.2 : 1)),
-    text(640, 614, "cluster t24 middle ochre", `${t("One lock cluster with {0} nodes.", hosts.length)} ${where}`));
+    text(640, 614, "cluster t24 middle ochre", `${t("One lock cluster with {0} members.", hosts.length)} ${where}`));
 }
 
 /**

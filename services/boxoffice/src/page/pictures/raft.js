@@ -142,7 +142,7 @@ const hasSteppedDown = (member, view) => member === view?.members[0] && view.fat
 
 /** @type {(member: Member, view?: View) => string} */
 function titleOf(member, view) {
-  if (!view) return t("Lock node");
+  if (!view) return t("Member");
   if (member.role === "leader" && member !== view.members[0]) return t("New leader");
   return t(ROLES[hasSteppedDown(member, view) ? "old" : member.role]);
 }
@@ -150,13 +150,13 @@ function titleOf(member, view) {
 /** @type {(member: Member, view?: View) => string} */
 function captionOf(member, view) {
   if (!view) return "";
-  if (view.isolated.includes(member.id)) return t("Node {0}, alone", member.id);
-  return t(hasSteppedDown(member, view) ? "Node {0}, now a follower" : "Node {0}", member.id);
+  if (view.isolated.includes(member.id)) return t("Member {0}, alone", member.id);
+  return t(hasSteppedDown(member, view) ? "Member {0}, now a follower" : "Member {0}", member.id);
 }
 
 /** @type {(view?: View) => string} */
 function describe(view) {
-  if (!view) return t("The lock nodes have reported nothing.");
+  if (!view) return t("The lock cluster has reported nothing.");
   const { majority: { state, count }, voters, members } = view;
   const verdict = { majority: "majority: {0} of {1}", electing: "electing a leader…", lost: "no majority: {0} of {1}" }[state];
   const logs = members.map((member) => [captionOf(member, view), titleOf(member, view), ...(member.rows ?? []).map(describeRow)].join("; "));

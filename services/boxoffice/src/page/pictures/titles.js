@@ -59,15 +59,10 @@ export function drawList(rows) {
     text(172, 66, "t46 bold", heading), text(172, 110, "t28", sentence))));
 }
 
-/** @param {string[][]} rows three protections in their order, and the key that each of them needs */
+/** @param {string[][]} rows the protection that every shop needs, and two additions to it; each has a heading and two sentences */
 export function drawAdvice(rows) {
-  const icons = [
-    group("", icon("seat", 1150, 92, 0.9, "grey"), icon("ben", 1150, 67, 0.96)),
-    icon("server", 1150, 54, 1.5, "grey"),
-    icon("member", 1150, 54, 1.6),
-    icon("key", 1150, 54, 2.2),
-  ];
-  return picture(rows.flat().join(" "), rows.map(([heading, sentence], at) => moved(0, 150 + 120 * at,
-    box(64, 0, 1152, 110, at < 3 ? "well" : "stroke thin grey", 20), text(116, 78, "t64 bold middle soft", at < 3 ? String(at + 1) : "+"),
-    text(172, 51, "t46 bold", heading), text(172, 91, "t28", sentence), icons[at])));
+  const icons = [icon("key", 1160, 44, 1.9), icon("server", 1160, 44, 1.3, "grey"), icon("member", 1160, 44, 1.3)];
+  return picture(rows.flat().join(" "), rows.map(([heading, first, second], at) => moved(0, 144 + 162 * at,
+    box(64, 0, 1152, 152, at ? "stroke thin grey" : "well", 20), text(116, 99, "t64 bold middle soft", String(at + 1)),
+    text(172, 54, "t46 bold", heading), text(172, 96, "t28", first), text(172, 132, "t28", second), icons[at])));
 }

@@ -42,7 +42,7 @@ export const PROBLEMS = {
   "purchase-refused": "El inventario o la facturación rechazó la compra.",
   "busy": `Demasiadas peticiones usan esta clave de compra a la vez. ${RETRY}`,
   "contended": `Otros compradores cambiaron el inventario en cada intento. ${RETRY}`,
-  "lock-unavailable": "El clúster de bloqueo no concedió el bloqueo. Revisa sus nodos.",
+  "lock-unavailable": "El clúster de bloqueo no concedió el bloqueo. Revisa sus miembros.",
   "strategy-unavailable": "Esta estrategia necesita un servidor que falta o no responde.",
   // the front door
   "action-refused": "No hay escena en curso, o este paso no es posible ahora.",
@@ -55,7 +55,7 @@ export const PROBLEMS = {
   "inventory-unavailable": "El servicio de inventario no responde.",
   "billing-unavailable": "El servicio de facturación no responde.",
   "gateway-unavailable": "La pasarela de pago no responde.",
-  "lock-cluster-unavailable": "Ningún nodo del clúster de bloqueo pudo responder.",
+  "lock-cluster-unavailable": "Ningún miembro del clúster de bloqueo pudo responder.",
   // holds and payments
   "hold-not-found": "No hay una reserva con ese id.",
   "payment-not-found": "No hay un pago con ese id.",
@@ -82,7 +82,7 @@ export const PROBLEMS = {
   "processor-unavailable": `La pasarela de pago falló antes de cobrar. ${RETRY}`,
   // the lock cluster
   "other": "El cliente del clúster recibió una respuesta desconocida.",
-  "admin-disabled": "El nodo no tiene token de administrador.",
+  "admin-disabled": "El miembro no tiene token de administrador.",
   "not-held": "La sesión no tiene ese bloqueo.",
   "lock-held": "Otra sesión tiene el bloqueo o lo espera.",
   "names-differ": "Ese id de adquisición se usó para otros bloqueos.",
@@ -94,7 +94,7 @@ export const PROBLEMS = {
   "membership-refused": "Los miembros del clúster no se pueden cambiar así, o no ahora.",
   "last-member": "No se puede quitar el último miembro con voto.",
   "session-expired": "La sesión terminó y no tiene bloqueos.",
-  "not-leader": "El líder es otro nodo.",
+  "not-leader": "El líder es otro miembro.",
   "upgrade-required": "Esta dirección usa un protocolo binario.",
   "too-many-unacknowledged": "La sesión tiene demasiadas respuestas sin confirmar.",
   "too-many-acquisitions": "El clúster alcanzó su límite de adquisiciones.",
@@ -102,7 +102,7 @@ export const PROBLEMS = {
   "too-many-names": "El clúster alcanzó su límite de bloqueos.",
   "too-many-waiters": `La cola del bloqueo está llena. ${RETRY}`,
   "lock-wait-timeout": `El bloqueo no se concedió a tiempo. ${RETRY}`,
-  "no-leader": "Hay una elección en curso, o falta la mayoría de los nodos.",
-  "shutting-down": "El nodo se está deteniendo.",
+  "no-leader": "Hay una elección en curso, o falta la mayoría de los miembros.",
+  "shutting-down": "El miembro se está deteniendo.",
   "membership-pending": "Un cambio de miembros aún no está confirmado.",
 };

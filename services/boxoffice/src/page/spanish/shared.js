@@ -4,7 +4,7 @@
 export default {
   "Lock cluster": "Clúster de bloqueo",
   "The round could not finish.": "La ronda no pudo terminar.",
-  "Node {0}": "Nodo {0}",
+  "Member {0}": "Miembro {0}",
   "and {0} more": "y {0} más",
   "token {0}": "token {0}",
   "electing a leader…": "eligiendo líder…",

@@ -29,7 +29,7 @@ export default {
   "No phone has bought the seat.": "Ningún teléfono compró el asiento.",
   "Only one phone was fast enough. Count down, and tap together.": "Solo un teléfono llegó a tiempo. Cuenten hasta tres y pulsen a la vez.",
   "This part was interrupted: by a restart, by another tab, or by a long wait.": "Esta parte se interrumpió: por un reinicio, otra pestaña o una espera larga.",
-  "This part needs a lock cluster of three nodes.": "Esta parte necesita un clúster de bloqueo de tres nodos.",
+  "This part needs a lock cluster of three members.": "Esta parte necesita un clúster de bloqueo de tres miembros.",
 
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
@@ -66,7 +66,7 @@ export default {
   "payments": "pagos",
   "instance {0}": "instancia {0}",
   "{0} more": "{0} más",
-  "One lock cluster with {0} nodes.": "Un clúster de bloqueo con {0} nodos.",
+  "One lock cluster with {0} members.": "Un clúster de bloqueo con {0} miembros.",
   "Here, all parts run in one process.": "Aquí todo corre en un solo proceso.",
   "They run inside the services.": "Corren dentro de los servicios.",
   "One buyer, no lock": "Ana sola, sin bloqueo",

@@ -20,7 +20,7 @@ pub(crate) struct LabView {
     /// The explanation of the result.
     #[serde(default)]
     why: String,
-    /// Whether the page shows the log of the lock nodes in place of the question, while the experiment runs.
+    /// Whether the page shows the lock cluster's log in place of the question, while the experiment runs.
     #[serde(default)]
     shows_log: bool,
     /// Whether the experiment runs, so that the phones can no longer answer.

@@ -28,7 +28,7 @@ struct Sale<'a> {
     /// When it had read the stock, and when it had written it, in microseconds since 1970.
     read_us: Option<i64>,
     written_us: Option<i64>,
-    /// The locks of its key and of its payment, shortened as in the log of the lock nodes.
+    /// The locks of its key and of its payment, shortened as in the lock cluster's log.
     locks: Vec<String>,
 }
 

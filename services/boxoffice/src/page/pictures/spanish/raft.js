@@ -3,7 +3,7 @@
 /** @type {Record<string, string>} */
 export default {
   // the members
-  "Lock node": "Nodo",
+  "Member": "Miembro",
   "Leader": "Líder",
   "New leader": "Nuevo líder",
   "Lone leader": "Líder aislado",
@@ -14,15 +14,15 @@ export default {
   "Removed": "Retirado",
   "Stopped": "Detenido",
   "No answer": "Sin respuesta",
-  "Node {0}, alone": "Nodo {0}, solo",
-  "Node {0}, now a follower": "Nodo {0}, ahora seguidor",
+  "Member {0}, alone": "Miembro {0}, solo",
+  "Member {0}, now a follower": "Miembro {0}, ahora seguidor",
   "Network cut": "Red cortada",
   "a copy": "una copia",
   "{0} of {1}": "{0} de {1}",
   "copies: it counts": "copias: sí cuenta",
   "a majority": "hay mayoría",
   "no majority": "sin mayoría",
-  "The lock nodes have reported nothing.": "Los nodos de bloqueo no han informado nada.",
+  "The lock cluster has reported nothing.": "El clúster de bloqueo no ha informado nada.",
   // their logs
   "its log": "su registro",
   "no new entries": "sin entradas nuevas",

@@ -19,7 +19,7 @@ import { closing, opening } from "./titles.js";
  * @property {string} [question] replaces the beat's question
  * @property {string[]} [options] the phones choose one, and the next move reveals which is right
  * @property {string} [poll] the question on the phones, if it differs from the line
- * @property {string[][]} [list] the rows of a picture that is a list: a heading and a sentence each
+ * @property {string[][]} [list] the rows of a picture that is a list: each has a heading and its sentences
  *
  * @typedef {{ entry: string, question: string, minutes: number, frames: Frame[] }} Words `entry` labels the key that leads here
  * @typedef {Record<keyof typeof PLAYS, Words>} Script

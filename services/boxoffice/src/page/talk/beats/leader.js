@@ -33,7 +33,7 @@ export const leader = {
   place: "cluster",
   moves: [
     async (shop, facts) => {
-      expect((await shop.call("GET", "/v1/topology")).cluster.voters === 3, "This part needs a lock cluster of three nodes.");
+      expect((await shop.call("GET", "/v1/topology")).cluster.voters === 3, "This part needs a lock cluster of three members.");
       watch = new LogWatch();
       const eventId = (facts.eventId = await shop.createEvent(2));
       await watch.during(eventId, "Ana", () => shop.buy("Ana", eventId, ONE_LOCK));

@@ -86,7 +86,7 @@ export default {
       notes: "A mutex is the lock that comes with your programming language. It lives in the memory of one instance. We put it around the read and the write, and send 100 buyers for 10 seats again.",
     }, {
       line: "Each instance has its own mutex.",
-      notes: "Each mutex lets one buyer in, so with two instances, two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. All instances must share one lock: a distributed lock.",
+      notes: "Each mutex lets one buyer in, so with two instances, two buyers are inside at the same time. This code is correct on a laptop, and fails when you start a second instance. A lock helps only if all instances share it, like our distributed lock.",
     }],
   },
   "transaction": {
@@ -105,7 +105,7 @@ export default {
       notes: "PostgreSQL has noticed that the row changed after Ana's read, and has ended her transaction with the error 40001. Your code must then run the whole transaction again. Ana's request did so, and found no free seat.",
     }, {
       line: "Not by default. Only “serializable” stops all three.",
-      notes: "A transaction saves all its writes or none. Whether it stops a race depends on its isolation level, and PostgreSQL's default stops none of these. Use “serializable” and retry, or read the counter with “select … for update”. SQLite refuses the second writer, so a test on a laptop can hide the bug.",
+      notes: "A transaction saves all its writes or none. Whether it stops a race depends on its isolation level, and PostgreSQL's default stops none of these. Use “serializable” and retry, or read the counter with “select … for update”. SQLite can refuse the second writer, so a test on a laptop can hide the bug.",
     }],
   },
   "statement": {
@@ -139,7 +139,7 @@ export default {
     entry: "Break the lock", question: "Is the lock enough?", minutes: 3,
     frames: [{
       line: "One seat, two buyers, and the lock.", key: "Send Ana and Ben",
-      notes: "A lock is worth it for slow work between read and write: in lab 7, a paid call runs once per sale with the lock, and many times with retries. Here we rely on the lock alone. A crashed holder must not block the others, so the lock expires after a few seconds without a sign of life.",
+      notes: "Few shops need a distributed lock: for example, those whose work is too long to keep a transaction open. Here we rely on the lock alone. A crashed holder must not block the others, so the lock expires after a few seconds without a sign of life.",
     }, {
       line: "Ana holds the lock, and Ben waits.", key: "Pause Ana", meanwhile: "Ana is paused, and sends no sign of life…",
       notes: "So far the lock works. But any process can be paused, for example by garbage collection or by a busy machine. From outside, a long pause looks like a crash.",
@@ -175,17 +175,17 @@ export default {
   "leader": {
     entry: "Look inside", question: "What if the lock’s leader is cut off?", minutes: 3,
     frames: [{
-      line: "Three nodes keep the lock together.", key: "Let Ana buy",
-      notes: "If one server kept the lock, its crash would stop the shop. So three nodes keep it. They elect a leader. The leader writes each change into a list, the log, and the other two copy it.",
+      line: "A cluster of three members keeps the lock.", key: "Let Ana buy",
+      notes: "If one server kept the lock, its crash would stop the shop. So three servers keep it, the members of the lock cluster. They elect a leader. The leader writes each change into a list, the log, and the other two copy it.",
     }, {
       line: "We cut the leader off. Will Ben get a ticket?", key: "Cut the network", meanwhile: "Ben asks for the lock…", options: ["Yes, he gets one", "No, the shop stops"],
-      notes: "Ana has bought one of two seats, and all three logs have her turn with the lock. Now we cut the leader's connection to the other nodes, just when Ben wants the second seat.",
+      notes: "Ana has bought one of two seats, and all three logs have her turn with the lock. Now we cut the leader's connection to the other members, just when Ben wants the second seat.",
     }, {
       line: "The other two elect a leader. Ben has his ticket.", key: "Reconnect",
       notes: "The old leader can still write into its own log, but one copy does not count. The other two are a majority, so they continue. There cannot be two majorities, so two leaders cannot both give out the lock.",
     }, {
       line: "In Raft, an entry counts once two of three have it.",
-      notes: "The old leader has dropped the entry that only it had, which never counted. This way to agree on one log is called Raft. Why not Redis? By default, Redis grants a lock before its replica has a copy. In lab 4, the replica takes over without Ana's lock, and the seat is sold twice. With Raft, it is sold once.",
+      notes: "The old leader has dropped the entry that only it had, which never counted. This way to agree on one log is called Raft. Why not Redis? By default, Redis grants a lock before its replica has a copy. In lab 4, the replica takes over without Ana's lock, so only a check in the write can save the seat. Raft keeps the lock.",
     }],
   },
   "lost-reply": {
@@ -207,12 +207,23 @@ export default {
     frames: [{
       line: "Sell it once, charge it once.", key: "Try it yourself",
       list: [
-        ["A condition on the row, or a constraint", "The condition must be on the row that the statement changes."],
-        ["A row lock, or “serializable” with a retry", "If you must read first, and all the data is in one database."],
-        ["A distributed lock, with its check", "The write checks the token, and the version that was read."],
-        ["Always: a key for retries", "Send the same idempotency key with each try."],
+        [
+          "Always: constraints, a condition, a key",
+          "Update relative to the stored value, with the condition on that row.",
+          "Send the same key with each retry. Most shops need no more.",
+        ],
+        [
+          "Add a row lock, or “serializable”",
+          "Do this if you must read before you decide.",
+          "A row lock is “select … for update”. “Serializable” needs a retry.",
+        ],
+        [
+          "Few shops add a distributed lock",
+          "Only if work is too long for a transaction, or programs share no database.",
+          "Each write must check the token, and the version that was read.",
+        ],
       ],
-      notes: "Think of one write in your own service, and take the first of the three that fits. Often that is number 1. A row lock is “select … for update”. A distributed lock is for slow work, or work in several systems. None of the three makes a repeated request safe, so always add the key.",
+      notes: "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this, and do not replace it. A lock does not make two writes in different places atomic. That needs a saga: steps that can be undone, as in our checkout.",
     }, {
       question: "Where to go next", line: "The README leads to all three.",
       list: [

@@ -86,7 +86,7 @@ export default {
       notes: "Un mutex es el bloqueo que trae tu lenguaje de programación. Vive en la memoria de una instancia. Lo ponemos alrededor de la lectura y la escritura, y enviamos otra vez 100 compradores para 10 asientos.",
     }, {
       line: "Cada instancia tiene su propio mutex.",
-      notes: "Cada mutex deja pasar a un comprador, así que con dos instancias hay dos dentro al mismo tiempo. Este código es correcto en un portátil, y falla al arrancar una segunda instancia. Todas las instancias deben compartir un solo bloqueo: un bloqueo distribuido.",
+      notes: "Cada mutex deja pasar a un comprador, así que con dos instancias hay dos dentro al mismo tiempo. Este código es correcto en un portátil, y falla al arrancar una segunda instancia. Un bloqueo solo sirve si todas lo comparten, como nuestro bloqueo distribuido.",
     }],
   },
   "transaction": {
@@ -105,7 +105,7 @@ export default {
       notes: "PostgreSQL notó que la fila cambió después de la lectura de Ana, y terminó su transacción con el error 40001. Tu código debe repetir entonces toda la transacción. La petición de Ana lo hizo, y ya no encontró asiento.",
     }, {
       line: "Por defecto, no. Solo «serializable» evita los tres.",
-      notes: "Una transacción guarda todo o nada. Que evite una carrera depende de su nivel de aislamiento, y el habitual de PostgreSQL no evita estas. Usa «serializable» y reintenta, o lee el contador con «select … for update». SQLite rechaza al segundo escritor, y así puede ocultar el fallo.",
+      notes: "Una transacción guarda todo o nada. Que evite una carrera depende de su nivel de aislamiento, y el habitual de PostgreSQL no evita estas. Usa «serializable» y reintenta, o lee el contador con «select … for update». SQLite puede rechazar al segundo escritor, y ocultar así el fallo.",
     }],
   },
   "statement": {
@@ -139,7 +139,7 @@ export default {
     entry: "Romper el bloqueo", question: "¿Basta con el bloqueo?", minutes: 3,
     frames: [{
       line: "Un asiento, dos compradores y el bloqueo.", key: "Enviar a Ana y Ben",
-      notes: "El bloqueo compensa si hay trabajo lento entre leer y escribir: en el laboratorio 7, una llamada costosa se hace una vez por venta con él, y muchas con reintentos. Aquí confiamos solo en el bloqueo. Un dueño caído no debe frenar a los demás, así que caduca tras unos segundos sin señales de vida.",
+      notes: "Pocas tiendas necesitan un bloqueo distribuido: por ejemplo, si el trabajo es demasiado largo para una transacción. Aquí confiamos solo en el bloqueo. Un dueño caído no debe frenar a los demás, así que caduca tras unos segundos sin señales de vida.",
     }, {
       line: "Ana tiene el bloqueo, y Ben espera.", key: "Pausar a Ana", meanwhile: "Ana está en pausa y no da señales de vida…",
       notes: "Hasta aquí el bloqueo funciona. Pero cualquier proceso puede quedar en pausa, por ejemplo por el recolector de basura o por una máquina saturada. Desde fuera, una pausa larga parece una caída.",
@@ -175,17 +175,17 @@ export default {
   "leader": {
     entry: "Mirar dentro", question: "¿Y si el líder del bloqueo queda aislado?", minutes: 3,
     frames: [{
-      line: "Tres nodos guardan juntos el bloqueo.", key: "Ana compra",
-      notes: "Si un solo servidor guardara el bloqueo, su caída pararía la tienda. Por eso lo guardan tres nodos, que eligen a un líder. El líder escribe cada cambio en una lista, el registro, y los otros dos lo copian.",
+      line: "Un clúster de tres miembros guarda el bloqueo.", key: "Ana compra",
+      notes: "Si un solo servidor guardara el bloqueo, su caída pararía la tienda. Por eso lo guardan tres servidores, los miembros del clúster, que eligen a un líder. El líder escribe cada cambio en una lista, el registro, y los otros dos lo copian.",
     }, {
       line: "Aislamos al líder. ¿Conseguirá Ben un boleto?", key: "Cortar la red", meanwhile: "Ben pide el bloqueo…", options: ["Sí, lo consigue", "No, la tienda se para"],
-      notes: "Ana compró uno de dos asientos, y los tres registros tienen su turno con el bloqueo. Ahora cortamos la conexión del líder con los otros nodos, justo cuando Ben quiere el segundo asiento.",
+      notes: "Ana compró uno de dos asientos, y los tres registros tienen su turno con el bloqueo. Ahora cortamos la conexión del líder con los otros miembros, justo cuando Ben quiere el segundo asiento.",
     }, {
       line: "Los otros dos eligen líder. Ben tiene su boleto.", key: "Reconectar",
       notes: "El líder anterior aún puede escribir en su registro, pero una sola copia no cuenta. Los otros dos son mayoría, y siguen adelante. No puede haber dos mayorías, así que dos líderes no pueden entregar ambos el bloqueo.",
     }, {
       line: "En Raft, una entrada cuenta si la tienen dos de tres.",
-      notes: "El líder anterior descartó la entrada que solo él tenía. Esta forma de acordar un registro se llama Raft. ¿Y Redis? Por defecto, da el bloqueo antes de copiarlo a su réplica. En el laboratorio 4, la réplica toma el mando sin el bloqueo de Ana, y el asiento se vende dos veces. Con Raft, solo una.",
+      notes: "El líder anterior descartó la entrada que solo él tenía. Esta forma de acordar un registro se llama Raft. ¿Y Redis? Por defecto, da el bloqueo antes de copiarlo a su réplica. En el laboratorio 4, la réplica toma el mando sin el bloqueo de Ana, y solo un control al escribir salva el asiento. Raft conserva el bloqueo.",
     }],
   },
   "lost-reply": {
@@ -207,12 +207,23 @@ export default {
     frames: [{
       line: "Véndelo una vez, cóbralo una vez.", key: "Pruébalo tú",
       list: [
-        ["Condición sobre la fila, o restricción", "La condición debe ser sobre la fila que la sentencia modifica."],
-        ["Bloqueo de fila, o «serializable» y reintento", "Si debes leer primero, y todo está en una sola base de datos."],
-        ["Bloqueo distribuido, con su control", "La escritura comprueba el token y la versión leída."],
-        ["Siempre: una clave para los reintentos", "Envía la misma clave de idempotencia en cada intento."],
+        [
+          "Siempre: restricciones, condición y clave",
+          "Resta del valor guardado, con la condición sobre esa misma fila.",
+          "Repite la clave en cada reintento. Casi siempre basta con esto.",
+        ],
+        [
+          "Añade bloqueo de fila, o «serializable»",
+          "Hazlo si debes leer antes de decidir.",
+          "El primero es «select … for update». El segundo exige reintentar.",
+        ],
+        [
+          "Rara vez: añade un bloqueo distribuido",
+          "Si el trabajo es largo para una transacción, o no hay base de datos común.",
+          "Cada escritura debe comprobar el token y la versión leída.",
+        ],
       ],
-      notes: "Piensa en una escritura de tu servicio, y elige la primera opción que sirva. A menudo es la 1. Un bloqueo de fila es «select … for update». El bloqueo distribuido es para trabajo lento, o en varios sistemas. Ninguna de las tres protege de una petición repetida, así que añade siempre la clave.",
+      notes: "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número que leíste antes. Los puntos 2 y 3 se añaden, y no lo sustituyen. Un bloqueo no vuelve atómicas dos escrituras en lugares distintos. Eso exige una saga: pasos que se pueden deshacer, como en nuestra caja.",
     }, {
       question: "Por dónde seguir", line: "El README lleva a los tres.",
       list: [
