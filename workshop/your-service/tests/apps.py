@@ -51,10 +51,11 @@ def wsgi(request, start_response):
 
 
 async def buy(buyer):
-    while True:
+    while (ticket := await asyncio.to_thread(shop.save, buyer, "key")) is None:
         with suppress(LockLost):
             async with locks.lock("stock", wait=LOCK_WAIT) as grant:
-                return await asyncio.to_thread(shop.sell, buyer, "key", grant)
+                await asyncio.to_thread(shop.sell, buyer, "key", grant)
+    return ticket
 
 
 async def asgi(scope, receive, send):
