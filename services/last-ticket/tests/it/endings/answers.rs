@@ -14,14 +14,12 @@ use ticketing_types::EventId;
 use ticketing_types::billing::Card;
 
 use super::rig::{BUDGET, Mishap, Point, Rig};
-use super::{ENDS_WITHIN, Purchase, says_nothing_was_done};
+use super::{ENDS_WITHIN, PROCESSORS, Purchase, says_nothing_was_done};
 use crate::support::door::{Door, Reply, send};
 
 const PRICE: i64 = 4900;
 /// Shops that run at the same time. Most cases wait for a claim to run out.
 const RIGS: usize = if thorough::enabled!() { 10 } else { 5 };
-/// The shops of both engines together would overload a small machine.
-static ONE_ENGINE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[derive(Debug, Clone, Copy)]
 enum Story {
@@ -32,14 +30,14 @@ enum Story {
     },
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn each_answer_is_true_whichever_write_or_call_fails_on_sqlite() {
     fail_each_in_turn((0..RIGS).map(|_| testkit::sqlite()).collect(), |_| true).await;
 }
 
 /// Only the writes depend on the engine. The other cards make the same ones as these.
 #[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn each_answer_is_true_whichever_write_fails_on_postgres() {
     let dbs: Option<Vec<_>> = join_all((0..RIGS).map(|_| testkit::postgres())).await.into_iter().collect();
     let Some(dbs) = dbs else { return };
@@ -53,7 +51,7 @@ async fn each_answer_is_true_whichever_write_fails_on_postgres() {
 }
 
 async fn fail_each_in_turn(dbs: Vec<TestDb>, is_wanted: fn(&Case) -> bool) {
-    let _turn = ONE_ENGINE.lock().await;
+    let _turn = PROCESSORS.write().await;
     let locks = LockCluster::start(1).await;
     let rigs = join_all(dbs.into_iter().map(|db| Rig::start(db, locks.urls()))).await;
     let purchases = Card::ALL.iter().map(|card| Story::Buy(card.name()));

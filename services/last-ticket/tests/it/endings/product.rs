@@ -10,7 +10,7 @@ use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
 use tokio::task::JoinSet;
 
-use super::{ENDS_WITHIN, Purchase};
+use super::{ENDS_WITHIN, PROCESSORS, Purchase};
 use crate::support::door::{Door, send, try_send};
 use crate::support::programs::{Programs, Wiring};
 
@@ -46,6 +46,7 @@ impl Mishap {
 
 testkit::for_each_engine! {
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
+        let _turn = PROCESSORS.read().await;
         let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
         let (door, points) = (&programs.door, points(&programs.door).await);
         let mishaps = [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel];
@@ -70,6 +71,7 @@ testkit::for_each_engine! {
     }
 
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
+        let _turn = PROCESSORS.read().await;
         let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
         for point in testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 }) {
             all_cards_end_after_a_kill(&mut programs, &point).await;

@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::door::{Door, on, try_send};
-use crate::support::free_ports;
+use crate::support::{free_ports, log_if_asked};
 
 /// How long a request waits for its purchase before the answer is 202.
 pub(super) const BUDGET: Duration = Duration::from_millis(1_000);
@@ -81,6 +81,7 @@ pub(super) struct Rig {
 
 impl Rig {
     pub(super) async fn start(db: TestDb, lock_urls: Vec<String>) -> Self {
+        log_if_asked();
         let (ports, script, shutdown) =
             (free_ports(), Arc::<Mutex<Script>>::default(), CancellationToken::new());
         let mut writes = Vec::new();

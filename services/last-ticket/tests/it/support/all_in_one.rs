@@ -6,7 +6,6 @@ use last_ticket::{Shop, ShopConfig};
 use service_kit::Secret;
 use testkit::TestDb;
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::{filter::Targets, prelude::*};
 
 use super::{Door, free_ports};
 
@@ -45,12 +44,7 @@ impl AllInOne {
 
     /// A shop in this database, with other settings.
     pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut ShopConfig)) -> Self {
-        // A burst logs too much to read, unless it is asked for.
-        if let Ok(filter) = std::env::var(super::LOG_VARIABLE) {
-            let filter: Targets = filter.parse().expect("a filter such as `info,openraft=warn`");
-            let _ =
-                tracing_subscriber::registry().with(filter).with(tracing_subscriber::fmt::layer()).try_init();
-        }
+        super::log_if_asked();
         service_kit::limits::raise_nofile();
         let dir = tempfile::tempdir().unwrap();
         // On SQLite, the files of the services are then those that `TestDb::url_for` names.

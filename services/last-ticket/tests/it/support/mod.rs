@@ -24,6 +24,7 @@ pub(crate) use door::{Door, Reply};
 pub(crate) use shared::SharedShop;
 
 use last_ticket::Ports;
+use tracing_subscriber::{filter::Targets, prelude::*};
 
 /// Free ports for a whole shop, which no other test gets.
 pub(crate) fn free_ports() -> Ports {
@@ -35,4 +36,12 @@ const LOG_VARIABLE: &str = "LAST_TICKET_TEST_LOG";
 
 fn log_filter() -> String {
     std::env::var(LOG_VARIABLE).unwrap_or("warn,openraft=error".to_owned())
+}
+
+/// Lets the services in this process log. A burst logs too much to read, so they do that only on request.
+pub(crate) fn log_if_asked() {
+    if let Ok(filter) = std::env::var(LOG_VARIABLE) {
+        let filter: Targets = filter.parse().expect("a filter such as `info,openraft=warn`");
+        let _ = tracing_subscriber::registry().with(filter).with(tracing_subscriber::fmt::layer()).try_init();
+    }
 }
