@@ -21,7 +21,7 @@ const ASK_AFTER: Duration = Duration::from_millis(1);
 /// The columns of a row that are not null, as text.
 pub(super) type Row = BTreeMap<String, String>;
 
-/// A database with a connection for each of the two programs, and one to look at it.
+/// A database with a connection for each of the two programs, and one that reads its content.
 pub(super) struct Stage {
     observer: PgConnection,
     /// With their process ids.

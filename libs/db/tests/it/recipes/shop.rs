@@ -53,7 +53,7 @@ pub(super) enum Stop {
 pub(super) struct World {
     /// The charges (1) and refunds (-1) by their keys, with the id of the purchase.
     pub(super) ledger: RefCell<BTreeMap<String, (String, i64)>>,
-    /// Each status that a buyer was told.
+    /// Each status that a buyer has received.
     pub(super) answers: RefCell<Vec<(Order, String)>>,
     last_token: Cell<u64>,
     commits: Cell<u64>,

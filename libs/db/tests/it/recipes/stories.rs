@@ -373,7 +373,7 @@ impl Run<'_> {
             if order.cart_as_json() != purchase["cart"] {
                 return Err("the buyer got the answer for another cart".into());
             } else if told != status && !can_change {
-                return Err(format!("the buyer was told {told}"));
+                return Err(format!("the buyer has received {told}"));
             }
         }
         Ok(())
