@@ -51,7 +51,7 @@ async fn each_answer_is_true_whichever_write_fails_on_postgres() {
 }
 
 async fn fail_each_in_turn(dbs: Vec<TestDb>, is_wanted: fn(&Case) -> bool) {
-    let _turn = PROCESSORS.write().await;
+    let _turn = PROCESSORS.acquire_many(2).await.unwrap();
     let locks = LockCluster::start(1).await;
     let rigs = join_all(dbs.into_iter().map(|db| Rig::start(db, locks.urls()))).await;
     let purchases = Card::ALL.iter().map(|card| Story::Buy(card.name()));

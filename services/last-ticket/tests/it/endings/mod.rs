@@ -18,16 +18,16 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use testkit::eventually;
 use ticketing_types::EventId;
-use tokio::sync::RwLock;
+use tokio::sync::Semaphore;
 
 use crate::support::door::{Door, Reply, assert_kept, cart, try_send};
 
 /// How long a purchase may take to end after its fault is over. ARCHITECTURE.md promises this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
-/// A test of [`answers`] has ten shops and their lock cluster on a few threads. Beside the many programs of [`product`], those
-/// would get too little processor time to keep their sessions. So the former lock this for writing, and the latter for reading.
-static PROCESSORS: RwLock<()> = RwLock::const_new(());
+/// Each test of [`product`] takes one permit, and each of [`answers`] takes both. All at once, they would leave the shops of
+/// these and other tests too little processor time to keep their lock sessions.
+static PROCESSORS: Semaphore = Semaphore::const_new(2);
 
 /// Whether this answer promises that its request has had no effect.
 fn says_nothing_was_done(reply: &Reply) -> bool {

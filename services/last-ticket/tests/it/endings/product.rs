@@ -46,7 +46,7 @@ impl Mishap {
 
 testkit::for_each_engine! {
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
-        let _turn = PROCESSORS.read().await;
+        let _turn = PROCESSORS.acquire().await.unwrap();
         let programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
         let (door, points) = (&programs.door, points(&programs.door).await);
         let mishaps = [Mishap::Nothing, Mishap::LostReply, Mishap::Error, Mishap::Cancel];
@@ -71,7 +71,7 @@ testkit::for_each_engine! {
     }
 
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
-        let _turn = PROCESSORS.read().await;
+        let _turn = PROCESSORS.acquire().await.unwrap();
         let mut programs = Programs::start_with(Wiring::Any, Some(db), IMPATIENT).await;
         for point in testkit::sample(points(&programs.door).await, if thorough::enabled!() { usize::MAX } else { 2 }) {
             all_cards_end_after_a_kill(&mut programs, &point).await;

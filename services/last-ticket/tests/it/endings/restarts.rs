@@ -19,11 +19,20 @@ use crate::support::{free_ports, program};
 /// machine, its recovery worker would take a purchase over and finish it without its fault.
 const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETTLE_AFTER_MS", "1000")];
 
-/// Sends the purchase, and waits until it is held at the point.
+/// Sends the request until it is held at the point. On a busy machine, it can end before that, without its lock.
 async fn hold_at(door: &Door, point: &str, request: reqwest::RequestBuilder) {
     let before = door.fired(point).await;
-    tokio::spawn(try_send(request.header("fault", format!("{point}=delay=300s"))));
-    eventually(ENDS_WITHIN, point, async || (door.fired(point).await > before).then_some(())).await;
+    let request = request.header("fault", format!("{point}=delay=300s"));
+    let send_once = || tokio::spawn(try_send(request.try_clone().unwrap()));
+    let mut sent = send_once();
+    eventually(2 * ENDS_WITHIN, point, async || {
+        let (has_ended, is_held) = (sent.is_finished(), door.fired(point).await > before);
+        if has_ended && !is_held {
+            sent = send_once();
+        }
+        is_held.then_some(())
+    })
+    .await;
 }
 
 async fn start<'a>(
