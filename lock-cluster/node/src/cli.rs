@@ -54,11 +54,11 @@ pub struct EmbeddedNodeArgs {
 /// The flags that both have.
 #[derive(Clone, Debug, Args)]
 struct MemberArgs {
-    /// Address for clients (host:port) [default: that of its own --member, or 127.0.0.1:8501]
+    /// Address for clients (host:port) [default: this member's entry in --member, or 127.0.0.1:8501]
     #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
     client_addr: Option<String>,
 
-    /// Address for the other members (host:port) [default: that of its own --member, or 127.0.0.1:8601]
+    /// Address for the other members (host:port) [default: this member's entry in --member, or 127.0.0.1:8601]
     #[arg(long, env = "LOCK_NODE_PEER_ADDR")]
     peer_addr: Option<String>,
 
