@@ -47,8 +47,9 @@ SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 ANSWER_BYTES_MAX = 65536
 
 # All times are in seconds.
+TTL_MIN = 0.5  # the cluster's limit
 WAIT_MAX = 60.0  # the cluster's limit
-ANSWER_TIME = 1.0  # for one member; then the next one is asked, too
+ANSWER_TIME = 1.0  # for one request; then it is repeated, and the next member is asked, too
 LATE_ANSWER_TIME = 10.0  # how much longer the connection or the answer of a slow member may take
 LAST_ANSWER_TIME = 0.5  # for an answer that is on its way when a wait ends or is cancelled
 ELECTION_TIME = 4.0  # how long the end of a block waits for a leader to confirm the release
@@ -78,6 +79,7 @@ class LockClient:
     """Takes locks at the cluster's members in `urls`: a list, or one text with commas.
 
     The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it counts once.
+    It also repeats a waiting request every 2 seconds over a new connection, in case a firewall has dropped the old one.
 
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
     client token, if it has one. `label` names this client in `lockctl list`.
@@ -104,8 +106,8 @@ class LockClient:
         ssl_context: ssl.SSLContext | None = None,
     ) -> None:
         nodes = [_Node.parse(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
-        # A short session needs time to ask another member before it ends.
-        answer_time = min(ANSWER_TIME, max(ttl / 4, 0.25))
+        # A short session needs time to repeat a keep-alive before it ends.
+        answer_time = min(ANSWER_TIME, max(ttl, TTL_MIN) / 4)
         self._cluster = _Cluster(nodes, (token or "").strip(), ssl_context, answer_time)
         self._ttl = ttl
         self._label = label
@@ -463,7 +465,9 @@ class _Call:
     give_up: Callable[[], bool]  # also stops the wait for an answer
     retry_until: float = math.inf  # a round through the members that ends after this time is the last, unless a try is open
     wait: float = 0  # how long the leader may keep the call in its queue
-    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open
+    tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open, the oldest first
+    begun: float = field(default_factory=time.monotonic)
+    repeat_at: float = math.inf  # when the leader gets the call again, by `time.monotonic`
 
 
 @dataclass
@@ -529,8 +533,7 @@ class _Cluster:
                 await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
         finally:
             for sending in call.tries:
-                sending.cancel()
-                sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
+                _cancel(sending)
         raise _no_leader(self.failure or "no answer")
 
     async def _ask_each_node(self, call: _Call) -> _Answer | None:
@@ -577,14 +580,34 @@ class _Cluster:
         # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
         while not call.give_up() and self._leader in (leader, node):
             if current is None:
-                current = _Try(node, time.monotonic() + self._answer_time)
-                call.tries[asyncio.create_task(self._send(current, call))] = current
-            ended, _ = await asyncio.wait(call.tries, timeout=CHECK_EVERY, return_when=asyncio.FIRST_COMPLETED)
+                current = self._start_try(node, call)
+            # A firewall can forget a connection, and then drops its packets without an error. A new connection still works.
+            if time.monotonic() >= call.repeat_at:
+                self._start_try(self._leader, call)
+            timeout = min(CHECK_EVERY, call.repeat_at - time.monotonic())
+            ended, _ = await asyncio.wait(call.tries, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
             if ended:
                 return next(sending for sending in call.tries if sending in ended)
             if time.monotonic() >= current.due_at:
                 raise asyncio.TimeoutError
         return None
+
+    def _start_try(self, node: _Node, call: _Call) -> _Try:
+        """Sends the call over a new connection. If `node` is the leader, also sets the time of the next repeat."""
+        now = time.monotonic()
+        if node == self._leader:
+            # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to its log.
+            wait_left = call.begun + call.wait - now
+            call.repeat_at = now + max(self._answer_time, min(wait_left, 2 * self._answer_time))
+        if call.wait:
+            # An acquire leaves the queue when all its connections are closed. So the first one stays open, and also the
+            # latest one, because the member may have ended the first with an answer that was lost.
+            for sending in [sending for sending, sent in call.tries.items() if sent.node == node][1:-1]:
+                del call.tries[sending]
+                _cancel(sending)
+        started = _Try(node, now + self._answer_time)
+        call.tries[asyncio.create_task(self._send(started, call))] = started
+        return started
 
     async def _send(self, current: _Try, call: _Call) -> _Answer:
         node, begun = current.node, time.monotonic()
@@ -621,6 +644,11 @@ class _Cluster:
             except (OSError, asyncio.TimeoutError) as error:
                 failure = error
         raise failure
+
+
+def _cancel(sending: asyncio.Task[_Answer]) -> None:
+    sending.cancel()
+    sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
 
 
 def _no_leader(failure: str) -> LockUnavailable:
