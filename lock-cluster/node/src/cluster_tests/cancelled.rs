@@ -103,6 +103,31 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     nothing_is_left(service).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_lock() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    cluster.running().for_each(|(_, node)| node.consensus.set_campaigning(false));
+    let service = cluster.service(leader);
+    let (holder, gone) = (open_session(service, 300_000).await, open_session(service, 300_000).await);
+    let first = token(&acquire_now(service, holder, 1, "gate").await);
+    let mut waiter = Box::pin(service.acquire(gone, AcquireId::new(1), names(&["gate"]), wait(60_000)));
+    tokio::select! {
+        answer = &mut waiter => panic!("it does not wait: {answer:?}"),
+        () = eventually(SOON, "it waits", async || (service.status().waiters == 1).then_some(())) => {}
+    }
+
+    cluster.isolate(leader);
+    eventually(SOON, "no majority", async || service.status().leader.is_none().then_some(())).await;
+    drop(waiter);
+    assert_eq!(service.propose(Command::Expire).await, Err(Reason::NoLeader.into()));
+    cluster.mend(leader);
+
+    let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
+    eventually(SOON, "the release", async || service.propose(release.clone()).await.ok()).await;
+    assert_eq!(token(&acquire_now(service, holder, 2, "gate").await), first + 1, "no grant was in between");
+}
+
 async fn release(service: &LockService, session_id: SessionId, acquire_id: AcquireId) {
     let released = service.propose(Command::Release { session_id, acquire_id }).await;
     assert_eq!(released, Ok(Reply::Released));

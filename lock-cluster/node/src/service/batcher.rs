@@ -77,6 +77,9 @@ impl<R: ServiceRt> Batcher<R> {
             };
             let NextEntry { commands, answers, acquires, .. } = take(&mut next);
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
+            let without_caller = commands.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+            let without_caller: Vec<Command> = without_caller.map(|(command, _)| command.clone()).collect();
+            let failed = self.collector.failed.clone();
             let submitted = self.submit(commands).await;
             let (consensus, faults) = (self.consensus.clone(), self.faults.clone());
             let late_entries = late_entries.clone();
@@ -93,6 +96,9 @@ impl<R: ServiceRt> Batcher<R> {
                         late.unwrap_or_else(|_| Err(Reason::OutcomeUnknown.into()))
                     }
                 };
+                if outcome.is_err() {
+                    failed.add(without_caller);
+                }
                 drop((room, acquires));
                 answer(after_commit::<R>(&faults, outcome).await, answers);
             };

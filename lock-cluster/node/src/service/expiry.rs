@@ -61,6 +61,8 @@ impl<R: ServiceRt> Expiry<R> {
 
     async fn check(&mut self) {
         let Ok(term) = self.consensus.leading() else {
+            // The next leader finds the acquires without a client by itself.
+            self.queue.failed.commands().clear();
             return;
         };
         // The clock is set by the first entry of the term, which may not be applied yet.
@@ -74,7 +76,8 @@ impl<R: ServiceRt> Expiry<R> {
             let quiet = state.counts().sessions > 0 && now.ms_since(state.now()) >= TICK_MS;
             due || quiet
         });
-        if !needed {
+        // Commands that wait for their repetition go with the next one.
+        if !needed && self.queue.failed.commands().is_empty() {
             return;
         }
         // Waiting for the outcome limits this to one proposal at a time. After an error the next check tries again.

@@ -210,9 +210,7 @@ impl<R: ServiceRt> LockService<R> {
             Err(error) => Err(error),
         };
         match &acquired {
-            Err(error) if error.reason.outcome_unknown() => {
-                abandon.later::<R>(self.timing().scale(REPEAT_WITHIN))
-            }
+            Err(error) if error.reason.outcome_unknown() => abandon.later(consensus.clone()),
             _ => abandon.disarm(),
         }
         if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &acquired {
@@ -287,11 +285,18 @@ impl AbandonOnDrop {
     }
 
     /// The caller gets no decision: abandons the delivery only after the time for a repetition.
-    fn later<R: ServiceRt>(&mut self, repeat_within: Duration) {
+    /// That time begins again while this leader has no majority, because it refuses a repetition then.
+    fn later<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
         let (queue, abandon) = (self.queue.clone(), self.command());
         drop(R::spawn(async move {
-            R::sleep(repeat_within).await;
+            let mut began = R::now();
+            while R::since(began) < consensus.timing.scale(REPEAT_WITHIN) {
+                R::sleep(CONTACT_CHECK).await;
+                if consensus.is_out_of_touch() {
+                    began = R::now();
+                }
+            }
             queue.tell(abandon);
         }));
     }

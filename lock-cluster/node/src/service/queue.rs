@@ -11,12 +11,16 @@
 //! * A client can allow a batching delay. Its release may then be delayed while no request waits for that lock, and its acquire
 //!   while the cluster is busy (decision 0028).
 //!
+//! A command whose reply is not needed has no caller that could repeat it. So if its entry fails, it
+//! becomes the beginning of a later one.
+//!
 //! The queue is bounded. A part of it is reserved for the member's own commands, which make room.
 
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Weak};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use lock_api::{Problem, Reason};
@@ -47,6 +51,9 @@ const QUEUE_MAX: usize = 8_192;
 /// Room for the member's own commands.
 const RESERVE: usize = 4_096;
 
+/// Commands without a caller that may wait for their repetition: one for each request that may wait.
+const FAILED_MAX: usize = QUEUE_MAX + RESERVE;
+
 pub(super) type Answer = Result<Reply, Problem>;
 
 /// Whether a client allows that its commands wait for others, to share their entry.
@@ -63,18 +70,36 @@ struct Proposal {
     delay_max: Duration,
 }
 
+/// The commands without a caller whose entry has failed. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Failed(Arc<Mutex<VecDeque<Command>>>);
+
+impl Failed {
+    pub(super) fn add(&self, commands: Vec<Command>) {
+        let mut failed = self.commands();
+        let room = FAILED_MAX - failed.len();
+        failed.extend(commands.into_iter().take(room));
+    }
+
+    pub(super) fn commands(&self) -> MutexGuard<'_, VecDeque<Command>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The commands that wait for the next entry.
 pub(super) struct Queue {
     sender: mpsc::Sender<Proposal>,
+    pub(super) failed: Failed,
     replica: Arc<Replica>,
 }
 
 impl Queue {
     pub(super) fn new(replica: Arc<Replica>) -> (Self, Collector) {
         let (sender, queue) = mpsc::channel(QUEUE_MAX + RESERVE);
+        let failed = Failed::default();
         (
-            Self { sender, replica: replica.clone() },
-            Collector { queue, replica, turns: TURNS_MIN, acquires_before: Vec::new() },
+            Self { sender, failed: failed.clone(), replica: replica.clone() },
+            Collector { queue, failed, replica, turns: TURNS_MIN, acquires_before: Vec::new() },
         )
     }
 
@@ -122,6 +147,7 @@ impl Queue {
 /// The end of the [`Queue`] that fills entries.
 pub(super) struct Collector {
     queue: mpsc::Receiver<Proposal>,
+    pub(super) failed: Failed,
     replica: Arc<Replica>,
     turns: usize,
     /// The acquires of the entries in progress, which the state does not know yet.
@@ -132,7 +158,12 @@ impl Collector {
     /// Waits for a command, and takes all that are there. As long as all of them may be delayed, waits for more. `None` if
     /// the queue is closed.
     pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
-        next.add(self.queue.recv().await?);
+        let first = self.queue.recv().await?;
+        // These come first: a release must not pass the lock to a waiter whose client has gone.
+        for command in (0..BATCH_COMMANDS_MAX / 2).map_while(|_| self.failed.commands().pop_front()) {
+            next.add(Proposal { command, answer: None, delay_max: Duration::ZERO });
+        }
+        next.add(first);
         for _ in 0..self.turns {
             R::let_others_run().await;
         }
