@@ -32,6 +32,7 @@ use std::sync::Arc;
 
 use axum::routing::{delete, get, post, put};
 use axum::{Router, middleware};
+use lock_api::{ClusterStatus, Role};
 use service_kit::{Faults, HttpService, Metrics, limits};
 use tokio_util::sync::CancellationToken;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
@@ -110,7 +111,13 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskWatch) -> Router {
         .faults(faults)
         .in_flight_max(IN_FLIGHT_MAX)
         .ready_if("leader", api.service.clone(), |service| async move {
-            service.status().leader.map(drop).ok_or("no leader is known")
+            match service.status() {
+                ClusterStatus { leader: Some(_), .. } => Ok(()),
+                ClusterStatus { role: Role::Leader, .. } => {
+                    Err("no majority answers this leader, or accepts its entries")
+                }
+                _ => Err("no leader is known"),
+            }
         })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     service.metrics = api.metrics.clone();

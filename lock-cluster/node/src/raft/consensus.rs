@@ -4,7 +4,7 @@
 //! be committed (openraft issue 2095), so its outcome is reported as unknown unless the entry was certainly not appended.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -51,6 +51,8 @@ pub struct Consensus<R: ServiceRt> {
     pub(crate) timing: Timing,
     /// Whether this member begins elections, see `timers.rs`.
     pub(super) is_campaigning: Arc<AtomicBool>,
+    /// Whether this member leads, but cannot grant locks, see `health.rs`.
+    pub(super) is_in_trouble: Arc<AtomicBool>,
     /// The last round trip to each member that answers, see `peer/standby.rs`.
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Ends the timers.
@@ -71,6 +73,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             configured: self.configured.clone(),
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
+            is_in_trouble: self.is_in_trouble.clone(),
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
             addresses: self.addresses.clone(),
@@ -122,10 +125,12 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Whether this member leads and no majority has answered it for long.
+    /// Whether this member leads, but no majority has answered it or accepted its entries for long.
     pub(crate) fn is_out_of_touch(&self) -> bool {
         let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
-        answered.is_some_and(|at| R::since(at) > self.timing.scale(OUT_OF_TOUCH)) && self.has_other_voters()
+        // This also holds directly after a pause of the process, which the timers do not count.
+        let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(OUT_OF_TOUCH));
+        self.is_in_trouble.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
     }
 
     /// A lone voter needs no answers, and the library never renews the time of the last one for it.

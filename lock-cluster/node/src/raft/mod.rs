@@ -10,7 +10,7 @@
 //! | snapshots | [`snapshot`] |
 //! | a network | `peer`: encrypted connections to the other members |
 //! | settings | `settings` |
-//! | the times of heartbeats and elections | `timers` |
+//! | the times of heartbeats and elections | `timers`, and `health` for a leader that must give way |
 //!
 //! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change the members.
 //! `members` and `identity` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
@@ -22,6 +22,7 @@ mod consensus;
 #[cfg(test)]
 pub(crate) mod flush_tests;
 mod hand_over;
+mod health;
 pub(crate) mod identity;
 mod ids;
 #[cfg(test)]

@@ -18,6 +18,7 @@ use rand::RngExt as _;
 use tokio::sync::oneshot;
 
 use super::consensus::Consensus;
+use super::health::{Health, Log};
 use super::types::{Cfg, Vote};
 use crate::runtime::ServiceRt;
 
@@ -26,10 +27,6 @@ pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Followers take turns to ask for votes. A turn lasts this time and one round trip, so the request
 /// of the first reaches the second before that one begins, and they do not split the votes.
 const TURN: Duration = Duration::from_millis(150);
-/// For how many election timeouts a leader without answers sends heartbeats, and then sends none.
-const SENDING_TIMEOUTS: u32 = 2;
-const SILENT_TIMEOUTS: u32 = 4;
-
 /// The task that runs the timers of one member.
 pub(super) struct Timers<R: ServiceRt> {
     consensus: Consensus<R>,
@@ -37,13 +34,13 @@ pub(super) struct Timers<R: ServiceRt> {
     seen: Option<(Vote, Option<R::Instant>)>,
     /// When to ask for votes, unless `seen` changes.
     election_at: R::Instant,
-    /// For how long no majority has answered this leader in time. A pause of this process does not count.
-    unanswered: Duration,
+    /// Whether this member, while it leads, can grant locks.
+    health: Health,
 }
 
 impl<R: ServiceRt> Timers<R> {
     pub(super) fn new(consensus: Consensus<R>) -> Self {
-        Self { consensus, seen: None, election_at: R::now(), unanswered: Duration::ZERO }
+        Self { health: Health::new(consensus.timing), consensus, seen: None, election_at: R::now() }
     }
 
     /// Runs until the library has stopped.
@@ -57,19 +54,29 @@ impl<R: ServiceRt> Timers<R> {
         }
     }
 
-    /// Sends a heartbeat. `answered` is the time at which the last one that a majority has answered
-    /// was sent. Returns the pause until the next step.
+    /// Sends a heartbeat, unless this leader has to give way. `answered` is the time at which the last
+    /// one that a majority has answered was sent. Returns the pause until the next step.
     async fn lead(&mut self, answered: Option<R::Instant>) -> Result<Duration, Fatal<Cfg<R>>> {
-        let timeout = self.consensus.timing.election_timeout();
-        self.unanswered = match answered.map(R::since) {
-            Some(age) if age < timeout => age,
-            _ if self.unanswered >= timeout * (SENDING_TIMEOUTS + SILENT_TIMEOUTS) => Duration::ZERO,
-            _ => self.unanswered + HEARTBEAT,
+        let log = {
+            let metrics = self.consensus.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            Log { last: metrics.last_log_index, committed: metrics.local_committed.map(|it| it.index) }
         };
-        // A leader whose answers are lost, or take longer than the timeout, grants nothing. Its
-        // followers replace it only if it is silent for a while. Its entries need no such rule: it
-        // accepts no new ones, and repeats old ones only over a new connection.
-        if self.unanswered < timeout * SENDING_TIMEOUTS || !self.consensus.has_other_voters() {
+        // A lone voter needs no answers.
+        let has_others = self.consensus.has_other_voters();
+        let answered = if has_others { answered.map(R::since) } else { Some(Duration::ZERO) };
+        let before = self.health.trouble();
+        self.health.step(answered, log);
+        let trouble = self.health.trouble();
+        self.consensus.is_in_trouble.store(trouble.is_some(), Ordering::Relaxed);
+        match (before, trouble) {
+            (None, Some(trouble)) => {
+                tracing::warn!("this leader cannot grant locks, and lets another member take over: {trouble}")
+            }
+            (Some(_), None) => tracing::info!("this leader can grant locks again"),
+            _ => {}
+        }
+        if !self.health.gives_way() || !has_others {
             self.consensus.raft.trigger().heartbeat().await?;
         }
         Ok(HEARTBEAT)
@@ -77,8 +84,9 @@ impl<R: ServiceRt> Timers<R> {
 
     /// Asks for votes if it is time. Returns the pause until the next step.
     async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
-        let Consensus { raft, timing, .. } = &self.consensus;
-        self.unanswered = Duration::ZERO;
+        let Consensus { raft, timing, is_in_trouble, .. } = &self.consensus;
+        self.health = Health::new(*timing);
+        is_in_trouble.store(false, Ordering::Relaxed);
         // `with_raft_state` would log an error if the timers end while it waits.
         let (read, seen) = oneshot::channel();
         raft.external_request(|state| _ = read.send((*state.vote_ref(), state.vote_last_modified()))).await?;
@@ -135,6 +143,12 @@ impl<R: ServiceRt> Consensus<R> {
 
     fn is_leader(&self) -> bool {
         self.raft.metrics().borrow_watched().state.is_leader()
+    }
+}
+
+impl<R: ServiceRt> Drop for Timers<R> {
+    fn drop(&mut self) {
+        self.consensus.is_in_trouble.store(false, Ordering::Relaxed);
     }
 }
 

@@ -1,0 +1,124 @@
+//! Decides whether a leader can grant locks, and when it gives way to another member.
+//!
+//! Followers replace a leader only if it is silent. But a leader can still send heartbeats when
+//! their answers are lost, or when the network drops its larger messages, which carry the entries.
+//! So a leader judges itself by its progress, and pauses its heartbeats if there is none. It sends
+//! them again from time to time, because the others may be unable to elect a better one.
+//!
+//! Time is counted in heartbeats, so a pause of the process does not count.
+
+use std::time::Duration;
+
+use super::timers::HEARTBEAT;
+use crate::timing::Timing;
+
+// In election timeouts.
+const UNANSWERED_MAX: u32 = 2;
+/// Longer than it takes to replace a connection that has stalled.
+const UNCOMMITTED_MAX: u32 = 3;
+/// Enough for an election and its repetition.
+const SILENT_FOR: u32 = 4;
+const SENDING_FOR: u32 = 2;
+
+/// The progress of a member since it has begun to lead.
+pub(super) struct Health {
+    timeout: Duration,
+    /// For how long no majority has answered in time.
+    unanswered: Duration,
+    /// For how long entries have waited, and none was committed.
+    uncommitted: Duration,
+    in_trouble: Duration,
+    log: Log,
+}
+
+/// Indexes in the leader's log.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Log {
+    pub(super) last: Option<u64>,
+    pub(super) committed: Option<u64>,
+}
+
+/// Why a leader cannot grant locks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Trouble {
+    #[error("no majority of the members answers its heartbeats in time")]
+    Unanswered,
+    #[error(
+        "its heartbeats are answered, but its entries are not committed. The network may drop large packets (check \
+         the MTU of a VPN or tunnel). Or disks are slow, or the other members are still catching up"
+    )]
+    Uncommitted,
+}
+
+impl Health {
+    pub(super) fn new(timing: Timing) -> Self {
+        let [unanswered, uncommitted, in_trouble] = [Duration::ZERO; 3];
+        Self { timeout: timing.election_timeout(), unanswered, uncommitted, in_trouble, log: Log::default() }
+    }
+
+    /// Counts one heartbeat. `answered` is the age of the last message that a majority has answered.
+    pub(super) fn step(&mut self, answered: Option<Duration>, log: Log) {
+        self.unanswered = answered.filter(|age| *age < self.timeout).unwrap_or(self.unanswered + HEARTBEAT);
+        let is_waiting = log.committed == self.log.committed && log.committed < log.last;
+        self.uncommitted = if is_waiting { self.uncommitted + HEARTBEAT } else { Duration::ZERO };
+        self.in_trouble = if self.trouble().is_some() { self.in_trouble + HEARTBEAT } else { Duration::ZERO };
+        self.log = log;
+    }
+
+    pub(super) fn trouble(&self) -> Option<Trouble> {
+        if self.unanswered >= self.timeout * UNANSWERED_MAX {
+            return Some(Trouble::Unanswered);
+        }
+        (self.uncommitted >= self.timeout * UNCOMMITTED_MAX).then_some(Trouble::Uncommitted)
+    }
+
+    /// Whether to send no heartbeat now. Entries need no such rule: a leader without answers accepts
+    /// no new ones, and repeats old ones only over a new connection.
+    pub(super) fn gives_way(&self) -> bool {
+        let timeouts = self.in_trouble.div_duration_f64(self.timeout) as u32;
+        self.trouble().is_some() && timeouts % (SILENT_FOR + SENDING_FOR) < SILENT_FOR
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FRESH: Option<Duration> = Some(Duration::ZERO);
+
+    fn log(last: u64, committed: u64) -> Log {
+        Log { last: Some(last), committed: Some(committed) }
+    }
+
+    /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble with heartbeats.
+    fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, Log)) -> String {
+        let mut health = Health::new(Timing::default());
+        let steps = (0..120).map(|step| {
+            let (answered, log) = at(step);
+            health.step(answered, log);
+            match (health.trouble(), health.gives_way()) {
+                (None, _) => '.',
+                (Some(_), true) => 's',
+                (Some(_), false) => 'h',
+            }
+        });
+        steps.skip(5).step_by(10).collect()
+    }
+
+    #[test]
+    fn an_idle_leader_is_healthy_and_so_is_one_whose_commits_are_slow_or_far_behind() {
+        assert_eq!(seconds(|_| (FRESH, log(7, 7))), "............");
+        assert_eq!(seconds(|step| (FRESH, log(1_000 + step, step / 25))), "............");
+    }
+
+    #[test]
+    fn a_leader_that_was_never_answered_gives_way() {
+        assert_eq!(seconds(|_| (None, log(8, 7))), "..sssshhssss");
+    }
+
+    #[test]
+    fn a_leader_whose_heartbeats_pass_gives_way_until_an_entry_is_committed() {
+        assert_eq!(seconds(|_| (FRESH, log(8, 7))), "...sssshhsss");
+        assert_eq!(seconds(|step| (FRESH, log(8, if step < 50 { 7 } else { 8 }))), "...ss.......");
+    }
+}
