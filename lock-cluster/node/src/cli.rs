@@ -11,6 +11,7 @@ use clap::Args;
 use service_kit::Hosts;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
+use crate::reach::{self, Port};
 use crate::timing::{SETTING, Timing};
 
 // Environment variables for secrets that are not in a file.
@@ -54,11 +55,11 @@ pub struct EmbeddedNodeArgs {
 /// The flags that both have.
 #[derive(Clone, Debug, Args)]
 struct MemberArgs {
-    /// Address for clients (host:port) [default: this member's entry in --member, or 127.0.0.1:8501]
+    /// Address to listen at for clients (host:port) [default: this member's entry in --member, or 127.0.0.1:8501]
     #[arg(long, env = "LOCK_NODE_CLIENT_ADDR")]
     client_addr: Option<String>,
 
-    /// Address for the other members (host:port) [default: this member's entry in --member, or 127.0.0.1:8601]
+    /// Address to listen at for the other members (host:port) [default: this member's entry in --member, or 127.0.0.1:8601]
     #[arg(long, env = "LOCK_NODE_PEER_ADDR")]
     peer_addr: Option<String>,
 
@@ -168,6 +169,11 @@ impl EmbeddedNodeArgs {
 impl MemberArgs {
     fn into_setup(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeSetup> {
         let own = self.members.iter().find(|member| member.id == id);
+        if let Some(own) = own {
+            let listening = [(&self.peer_addr, Port::Peer), (&self.client_addr, Port::Client)];
+            let unset = listening.into_iter().filter(|(flag, _)| flag.is_none()).map(|(_, port)| port);
+            reach::check(own, &self.members, &Vec::from_iter(unset), |addr| resolve(addr).ok())?;
+        }
         let client_addr = self.client_addr.clone().or_else(|| own.map(|own| own.client_addr.clone()));
         let peer_addr = self.peer_addr.clone().or_else(|| own.map(|own| own.peer_addr.clone()));
         let client_addr = client_addr.unwrap_or_else(|| "127.0.0.1:8501".to_owned());
@@ -241,6 +247,22 @@ mod tests {
         let args = testkit::parse_flags::<Program>(["lock-node", "--id", "1", "--max-round-trip", "1s"]).node;
         assert_eq!(args.clone().into_setup().unwrap().timing.max_round_trip().as_millis(), 1_000);
         assert!(args.into_config().unwrap_err().to_string().contains("into_setup"));
+    }
+
+    #[test]
+    fn a_name_that_leads_to_loopback_needs_an_address_to_listen_at_if_another_member_is_remote() {
+        // The system resolves this short form as it does a name.
+        let args = [
+            "lock-node",
+            "--id",
+            "1",
+            "--member",
+            "1=127.1:1,127.1:2",
+            "--member",
+            "2=192.0.2.2:1,192.0.2.2:2",
+        ];
+        let error = testkit::parse_flags::<Program>(args).node.into_setup().unwrap_err().to_string();
+        assert!(error.ends_with("add --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
     }
 
     #[test]

@@ -195,11 +195,19 @@ pub(crate) enum Addresses {
     Configured,
 }
 
-/// Whether `host:port` is on this machine. A name other than `localhost` may resolve to any address.
-fn is_loopback(addr: &str) -> bool {
-    let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+/// Whether `host:port` or a URL is on this machine. A name other than `localhost` may resolve to any address.
+pub(crate) fn is_loopback(addr: &str) -> bool {
+    host(addr) == "localhost" || host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+/// Whether its host is `0.0.0.0` or `[::]`. A member can listen there, but that names no machine.
+pub(crate) fn is_unspecified(addr: &str) -> bool {
+    host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
+fn host(addr: &str) -> &str {
+    let addr = addr.trim_start_matches("http://");
+    addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']'])
 }
 
 /// Why a member refuses to start with a configuration.

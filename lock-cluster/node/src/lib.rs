@@ -44,6 +44,7 @@ mod hosted;
 mod http;
 pub mod node;
 pub mod raft;
+mod reach;
 pub mod replica;
 pub mod runtime;
 pub mod service;

@@ -4,11 +4,10 @@
 //! later, so each member announces its present ones when it connects, and those come first.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use super::types::PeerNode;
-use crate::config::Addresses;
+use crate::config::{Addresses, is_loopback, is_unspecified};
 
 /// The addresses of the members, from other sources than the log.
 pub(crate) struct AddressBook {
@@ -44,21 +43,28 @@ impl AddressBook {
                 || is_local(logged)
                 || configured.is_some_and(|it| it.client_url == node.client_url)
         });
-        Some(announced.unwrap_or(logged).clone())
+        let mut usable = [announced, Some(logged), configured].into_iter().flatten();
+        Some(usable.find(|node| !is_unspecified(&node.client_url)).unwrap_or(logged).clone())
     }
 }
 
 /// Whether the address for clients works only on the member's own machine.
 fn is_local(node: &PeerNode) -> bool {
-    let address = node.client_url.trim_start_matches("http://");
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+    is_loopback(&node.client_url) || is_unspecified(&node.client_url)
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::ids::DiskId;
     use super::*;
+
+    #[test]
+    fn clients_are_not_sent_to_an_address_that_names_no_machine() {
+        let node = |at: &str| PeerNode { client_url: format!("http://{at}"), ..PeerNode::default() };
+        let book = AddressBook::new(2, Addresses::Logged, [(1, node("a:1"))].into());
+        book.announce(1, node("0.0.0.0:1"));
+        assert_eq!(book.of(1, Some(&node("0.0.0.0:1"))), Some(node("a:1")));
+    }
 
     #[test]
     fn an_announced_address_replaces_the_logged_one_unless_other_machines_cannot_use_it() {
