@@ -3,13 +3,20 @@
 //! A task owns the connection. It writes the calls that have come together with one write, and passes each answer to its
 //! caller. When the connection ends, the callers in progress get no answer; what became of their calls is then unknown.
 //!
-//! A member that is frozen or unreachable neither answers nor closes the connection. So a member that has calls to answer and
-//! is silent gets an empty frame, which it has to return. If that does not come back within a second, the keep-alive task
-//! is notified and looks for another leader. The connection itself is closed much later, because the waits over it lose
-//! their place in the queue with it.
+//! A member that is frozen or unreachable neither answers nor closes the connection. The same happens if a firewall has
+//! forgotten the connection. So a member that has calls to answer and is silent gets an empty frame, which it has to return.
+//! If that does not come back, two things begin:
+//!
+//! * The keep-alive task is notified, and looks for another leader.
+//! * A new connection to the same member is opened. If the old one is still silent when the new one is open, the new one
+//!   takes its place, and gets all calls without an answer again.
+//!
+//! The silent connection is closed much later, because a wait loses its place in the queue with its last connection.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +27,8 @@ use lock_api::{
 };
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, split};
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Size of one read; the buffer stays while the connection is idle.
@@ -29,10 +37,8 @@ const READ_BYTES: usize = 16 << 10;
 const QUEUE_MAX: usize = 1_024;
 /// Bytes that wait to be written before no more calls are taken from the queue.
 const OUT_BYTES_MAX: usize = 256 << 10;
-/// How often the connection checks whether the member still talks.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// The connection is closed after so many checks without a word from a member that has calls to answer.
-const SILENT_CHECKS_MAX: u32 = 9;
+/// A connection is closed after so much silence of a member that has calls to answer, or so long after it was replaced.
+const SILENT_MAX: Duration = Duration::from_secs(10);
 
 type Queued = (Call, oneshot::Sender<Answer>);
 
@@ -43,17 +49,31 @@ pub(crate) struct Pipe {
     _task: AbortOnDropHandle<()>,
 }
 
+/// What a pipe does about a silent member.
+#[derive(Clone, Debug)]
+pub(crate) struct Silence {
+    /// How often it checks. A member is silent at the second check without a word.
+    pub(crate) check_every: Duration,
+    /// Notified at each check that finds the member silent.
+    pub(crate) noticed: Arc<Notify>,
+}
+
 impl Pipe {
-    /// Uses a connection that was upgraded. `silence` is notified while the member does not return the empty frame.
-    pub(crate) fn new(
-        io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        silence: Arc<Notify>,
-    ) -> Self {
+    /// Uses a connection that was upgraded. `reconnect` tries to open another one to the same member.
+    pub(crate) fn new<Io, F>(
+        io: Io,
+        silence: Silence,
+        reconnect: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        F: Future<Output = Option<Io>> + Send,
+    {
         let (calls, queue) = mpsc::channel(QUEUE_MAX);
         let task = tokio::spawn(async move {
-            if let Err(error) = run(io, queue, &silence).await {
-                tracing::debug!(%error, "a connection to a member of the lock cluster has ended");
-            }
+            let Err(error) =
+                run(io, Calls { queue, open: BTreeMap::new(), last_id: 0 }, &silence, reconnect).await;
+            tracing::debug!(%error, "a connection to a member of the lock cluster has ended");
         });
         Self { calls, _task: AbortOnDropHandle::new(task) }
     }
@@ -62,7 +82,7 @@ impl Pipe {
         !self.calls.is_closed()
     }
 
-    /// Makes a call. Returns `None` if the connection ends before the answer.
+    /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the answer.
     pub(crate) async fn call(&self, call: Call) -> Option<Answer> {
         let (caller, answer) = oneshot::channel();
         self.calls.send((call, caller)).await.ok()?;
@@ -70,60 +90,105 @@ impl Pipe {
     }
 }
 
-/// Sends calls and receives answers until the connection ends.
-async fn run(
-    io: impl AsyncRead + AsyncWrite + Unpin,
-    mut queue: mpsc::Receiver<Queued>,
-    silence: &Notify,
-) -> io::Result<()> {
+/// The calls of a pipe, which outlive a connection that is replaced.
+struct Calls {
+    queue: mpsc::Receiver<Queued>,
+    /// Those that were sent and have no answer, in the order of their sending.
+    open: BTreeMap<u64, (Request, oneshot::Sender<Answer>)>,
+    last_id: u64,
+}
+
+/// Uses one connection after the other, until one ends without a successor.
+async fn run<Io, F>(
+    mut io: Io,
+    mut calls: Calls,
+    silence: &Silence,
+    reconnect: impl Fn() -> F,
+) -> io::Result<Infallible>
+where
+    Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    F: Future<Output = Option<Io>>,
+{
+    let mut replaced = JoinSet::new();
+    loop {
+        let new = converse(&mut io, &mut calls, silence, &reconnect).await?;
+        tracing::info!("a connection to a member of the lock cluster was silent, and was replaced");
+        let old = std::mem::replace(&mut io, new);
+        while replaced.try_join_next().is_some() {}
+        replaced.spawn(async move {
+            sleep(SILENT_MAX).await;
+            drop(old);
+        });
+        calls.open.retain(|_, (_, caller)| !caller.is_closed());
+    }
+}
+
+/// Sends calls and receives answers. Returns the connection that replaces this one.
+async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<Io>>>(
+    io: &mut Io,
+    Calls { queue, open, last_id }: &mut Calls,
+    &Silence { check_every, ref noticed }: &Silence,
+    reconnect: &impl Fn() -> F,
+) -> io::Result<Io> {
     let (reader, mut writer) = split(io);
     let mut reader = FrameReader::new(reader).reading(READ_BYTES);
     let mut out = BytesMut::new();
+    let repeated = ..=*last_id;
+    for (request, _) in open.values() {
+        put(&mut out, request, REQUEST_BYTES_MAX)?;
+    }
     let mut deadline = WriteDeadline::default();
-    let mut callers: HashMap<u64, oneshot::Sender<Answer>> = HashMap::new();
-    let mut last_id = 0;
-    let mut checks = interval_at(Instant::now() + CHECK_EVERY, CHECK_EVERY);
+    let mut checks = interval_at(Instant::now() + check_every, check_every);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Checks since the member was last heard: while it had calls to answer, and altogether.
     let (mut silent_checks, mut idle_checks) = (0, 0);
+    let mut opening: Option<Pin<Box<F>>> = None;
     let timed_out = |what: &str| Err(io::Error::new(io::ErrorKind::TimedOut, what));
     loop {
         let write_until = deadline.until(out.len());
         tokio::select! {
             biased;
             frame = reader.next(RESPONSE_BYTES_MAX) => {
-                (silent_checks, idle_checks) = (0, 0);
+                (silent_checks, idle_checks, opening) = (0, 0, None);
                 let mut next = Some(frame?.ok_or(io::ErrorKind::UnexpectedEof)?);
                 // All answers that have arrived are passed on before a caller runs.
                 while let Some(frame) = next {
                     if !frame.is_empty() {
                         let Response { id, answer } = decode(&frame)?;
+                        // The refusal of a repeated call does not say what became of the first one.
+                        let caller = open.remove(&id).filter(|_| answer.is_ok() || !repeated.contains(&id));
                         // The caller may have stopped waiting.
-                        let _ = callers.remove(&id).map(|caller| caller.send(answer));
+                        let _ = caller.map(|(_, caller)| caller.send(answer));
                     }
                     next = reader.take(RESPONSE_BYTES_MAX)?;
                 }
             }
             Some((call, caller)) = queue.recv(), if out.len() < OUT_BYTES_MAX => {
-                last_id += 1;
-                put(&mut out, &Request { id: last_id, call }, REQUEST_BYTES_MAX)?;
-                callers.insert(last_id, caller);
+                *last_id += 1;
+                let request = Request { id: *last_id, call };
+                put(&mut out, &request, REQUEST_BYTES_MAX)?;
+                open.insert(*last_id, (request, caller));
             }
             written = writer.write_buf(&mut out), if !out.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 bytes => deadline.wrote(bytes),
             },
             () = sleep_until(write_until), if !out.is_empty() => return timed_out("the member does not read"),
+            opened = async { opening.as_mut()?.await }, if opening.is_some() => match opened {
+                Some(new) => return Ok(new),
+                None => opening = None,
+            },
             _ = checks.tick() => {
-                silent_checks = if callers.is_empty() { 0 } else { silent_checks + 1 };
+                silent_checks = if open.is_empty() { 0 } else { silent_checks + 1 };
                 idle_checks += 1;
-                if silent_checks > SILENT_CHECKS_MAX {
+                if check_every * silent_checks >= SILENT_MAX {
                     return timed_out("the member does not answer");
                 }
                 if silent_checks > 1 {
-                    silence.notify_waiters();
+                    noticed.notify_waiters();
+                    opening.get_or_insert_with(|| Box::pin(reconnect()));
                 }
-                if silent_checks > 0 || CHECK_EVERY * idle_checks >= SILENCE_MAX / 3 {
+                if silent_checks > 0 || check_every * idle_checks >= SILENCE_MAX / 3 {
                     put_raw(&mut out, &[], REQUEST_BYTES_MAX)?;
                 }
             }
@@ -132,91 +197,4 @@ async fn run(
 }
 
 #[cfg(test)]
-mod tests {
-    use lock_api::WRITE_DEADLINE;
-    use lock_core::SessionId;
-    use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
-    use tokio::time::{sleep, timeout};
-
-    use super::*;
-
-    const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
-
-    fn pipe() -> (Pipe, FrameReader<DuplexStream>, Arc<Notify>) {
-        let (near, far) = duplex(1 << 10);
-        let silence = Arc::new(Notify::new());
-        (Pipe::new(near, silence.clone()), FrameReader::new(far), silence)
-    }
-
-    async fn expect_call(node: &mut FrameReader<DuplexStream>) {
-        let frame = node.expect(REQUEST_BYTES_MAX).await.unwrap();
-        assert_eq!(decode::<Request>(&frame).unwrap(), Request { id: 1, call: CALL });
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
-        let (pipe, mut node, silence) = pipe();
-        let begun = Instant::now();
-        let listening = async {
-            expect_call(&mut node).await;
-            assert!(node.expect(REQUEST_BYTES_MAX).await.unwrap().is_empty());
-            assert_eq!(begun.elapsed(), CHECK_EVERY);
-            silence.notified().await;
-            assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            answer = pipe.call(CALL) => assert_eq!(answer, None),
-            () = listening => unreachable!(),
-        }
-        assert_eq!(begun.elapsed(), CHECK_EVERY * (SILENT_CHECKS_MAX + 1));
-        assert!(!pipe.is_open());
-        assert_eq!(pipe.call(CALL).await, None);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_node_that_reads_one_byte_per_second_is_given_up_in_time() {
-        let (near, mut far) = duplex(1);
-        let pipe = Pipe::new(near, Arc::default());
-        let reading = async {
-            while far.read_u8().await.is_ok() {
-                sleep(Duration::from_secs(1)).await;
-            }
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            answer = timeout(WRITE_DEADLINE + Duration::from_millis(1), pipe.call(CALL)) => {
-                assert_eq!(answer, Ok(None));
-            }
-            () = reading => unreachable!(),
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_idle_client_sends_something_before_the_node_closes_the_connection() {
-        let (_pipe, mut node, _) = pipe();
-        let frame = timeout(SILENCE_MAX / 2, node.expect(REQUEST_BYTES_MAX)).await;
-        assert!(frame.expect("in time").unwrap().is_empty());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_node_that_had_nothing_to_answer_is_not_silent() {
-        let (pipe, mut node, _) = pipe();
-        sleep(SILENCE_MAX / 4).await;
-        let listening = async {
-            expect_call(&mut node).await;
-            sleep(CHECK_EVERY * SILENT_CHECKS_MAX - Duration::from_millis(1)).await;
-        };
-        tokio::select! {
-            answer = pipe.call(CALL) => panic!("{answer:?}"),
-            () = listening => {}
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_end_of_the_connection_is_no_answer() {
-        let (pipe, node, _) = pipe();
-        drop(node);
-        assert_eq!(pipe.call(CALL).await, None);
-    }
-}
+mod tests;

@@ -15,21 +15,29 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_api::{Answer, BATCHING_DELAY, Call, Done, Leader, PATH, PROTOCOL, Problem, Reason};
-use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, header};
+use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, Upgraded, header};
 use serde::Deserialize;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::clock;
 use crate::config::ClientConfig;
 use crate::error::LockError;
 use crate::link::{Link, Reply};
-use crate::pipe::Pipe;
+use crate::pipe::{Pipe, Silence};
 use crate::rules::{NodeUrl, Nodes, Route};
 use crate::tries::Tries;
 
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
+/// Connections that are being opened for one pipe at the same time.
+const OPENINGS_MAX: usize = 4;
+/// How often a pipe checks its member. A keep-alive leaves after a third of the time to live, and two checks
+/// notice a silent connection. So two fifths of that time are left for a new one.
+const CHECKS_PER_TTL: u32 = 10;
+const CHECK_MIN: Duration = Duration::from_millis(50);
+const CHECK_MAX: Duration = Duration::from_secs(1);
 
 /// How a call has ended.
 #[derive(Debug)]
@@ -51,7 +59,7 @@ pub(crate) struct Transport {
     links: Mutex<BTreeMap<NodeUrl, Arc<Link>>>,
     answer_time_ms: AtomicU64,
     last_failure: Mutex<Option<String>>,
-    silence: Arc<Notify>,
+    silence: Silence,
 }
 
 impl Transport {
@@ -71,7 +79,10 @@ impl Transport {
             links: Mutex::default(),
             answer_time_ms: AtomicU64::new(0),
             last_failure: Mutex::default(),
-            silence: Arc::default(),
+            silence: Silence {
+                check_every: (config.ttl / CHECKS_PER_TTL).clamp(CHECK_MIN, CHECK_MAX),
+                noticed: Arc::default(),
+            },
         })
     }
 
@@ -164,7 +175,7 @@ impl Transport {
 
     /// Completes when a member that has calls to answer does not react.
     pub(crate) async fn silence(&self) {
-        self.silence.notified().await;
+        self.silence.noticed.notified().await;
     }
 
     /// Makes one try. Returns its result, and when it was sent.
@@ -201,19 +212,40 @@ impl Transport {
         if self.has_batching_delay {
             request = request.header("prefer", BATCHING_DELAY);
         }
-        let silence = self.silence.clone();
+        let (request, silence) = (Arc::new(request), self.silence.clone());
+        let connect = move || connect(request.clone(), silence.check_every);
         async move {
-            let response = request.send().await.map_err(root_cause)?;
-            match response.status() {
-                StatusCode::SWITCHING_PROTOCOLS => {
-                    let connection = response.upgrade().await.map_err(root_cause)?;
-                    Ok(Ok(Pipe::new(connection, silence)))
-                }
-                // All members have the same token.
-                StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
-                _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
-            }
+            let connected = connect().await?;
+            let reconnect = move || {
+                let connecting = connect();
+                async { connecting.await.ok()?.ok() }
+            };
+            Ok(connected.map(|connection| Pipe::new(connection, silence, reconnect)))
         }
+    }
+}
+
+/// Opens a connection for a pipe. It can be silent, too, or have lost its first packet. So another
+/// one begins after each `pause`, and the first result counts.
+async fn connect(request: Arc<RequestBuilder>, pause: Duration) -> Reply<Upgraded> {
+    let mut openings = JoinSet::new();
+    loop {
+        if openings.len() < OPENINGS_MAX {
+            openings.spawn(upgrade(request.try_clone().ok_or("the URL or the token is not valid")?));
+        }
+        if let Ok(Some(opened)) = timeout(pause, openings.join_next()).await {
+            return opened.map_err(|stopped| stopped.to_string())?;
+        }
+    }
+}
+
+async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
+    let response = request.send().await.map_err(root_cause)?;
+    match response.status() {
+        StatusCode::SWITCHING_PROTOCOLS => Ok(Ok(response.upgrade().await.map_err(root_cause)?)),
+        // All members have the same token.
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
+        _ => Err(format!("no {PROTOCOL}: {}", read_problem(response).await?)),
     }
 }
 

@@ -24,9 +24,10 @@ fn far_leader(connect: Duration, answer: Duration) -> (Transport, Received) {
     let transport = Transport::new(&ClientConfig::new([NODES[0]])).unwrap();
     let ((near, far), received) = (duplex(1 << 10), Received::default());
     tokio::spawn(lead(far, answer, received.clone()));
+    let silence = Silence { check_every: SECOND, noticed: Arc::default() };
     let opening = async move {
         sleep(connect).await;
-        Ok(Ok(Pipe::new(near, Arc::default())))
+        Ok(Ok(Pipe::new(near, silence, async || None)))
     };
     transport.links.lock().unwrap().insert(NODES[0].into(), Arc::new(Link::open(opening, None)));
     (transport, received)

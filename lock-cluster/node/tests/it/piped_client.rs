@@ -170,3 +170,27 @@ async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_loc
     // A command of the leader itself can end a delay.
     assert!(were_delayed >= 8, "{were_delayed}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiter_whose_connection_is_forgotten_gets_the_lock_in_its_turn_over_a_new_one() {
+    let cluster = Cluster::start(1).await;
+    let proxy = Proxy::to(&cluster.url(0)).await;
+    let (direct, behind_firewall) = (client(cluster.url(0)).await, client(proxy.url()).await);
+    let held = direct.acquire(&gate(), Duration::ZERO).await.expect("granted");
+    let kept = behind_firewall.acquire(&["yard".to_owned()], Duration::ZERO).await.expect("granted");
+    let wait = |client: LockClient| tokio::spawn(async move { client.acquire(&gate(), WAIT_MAX).await });
+    let first = wait(behind_firewall.clone());
+    until_waiters(&cluster.api, "gate", 1).await;
+    let second = wait(direct.clone());
+    until_waiters(&cluster.api, "gate", 2).await;
+
+    proxy.forget();
+    let token = held.fencing_token();
+    held.release().await.expect("released");
+    let grant = first.await.expect("no panic").expect("granted");
+    assert_eq!(proxy.given_up(), 0, "it has not waited for the end of the silent connection");
+    assert_eq!(grant.fencing_token(), token + 2, "the next one after the yard");
+    grant.release().await.expect("released");
+    drop(second.await.expect("no panic").expect("granted"));
+    kept.release().await.expect("it was not lost");
+}

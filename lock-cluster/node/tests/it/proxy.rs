@@ -1,12 +1,15 @@
-//! A proxy between a client and a node, which can cut the connections in both directions or in one.
+//! A proxy between a client and a node, which can cut, silence or slow down the connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
+
+const PACKET_BYTES: usize = 1_400;
 
 /// Passes connections on to one node.
 pub(crate) struct Proxy {
@@ -25,6 +28,14 @@ struct State {
     accepted: AtomicU32,
     /// Counts cuts: each ends the connections of its time.
     cuts: watch::Sender<u32>,
+    /// Counts how often a firewall has forgotten the open connections.
+    forgotten: watch::Sender<u32>,
+    /// Forgotten connections that the client has closed.
+    given_up: AtomicU32,
+    /// A connection becomes silent when more than a packet comes at once for the node.
+    drops_large: AtomicBool,
+    /// The node gets about 20 kB per second.
+    is_slow: AtomicBool,
 }
 
 impl Proxy {
@@ -66,6 +77,23 @@ impl Proxy {
         self.state.accepted.load(Ordering::SeqCst)
     }
 
+    /// Makes the open connections silent, without closing them. New ones work.
+    pub(crate) fn forget(&self) {
+        self.state.forgotten.send_modify(|times| *times += 1);
+    }
+
+    pub(crate) fn given_up(&self) -> u32 {
+        self.state.given_up.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn drop_large(&self, drops: bool) {
+        self.state.drops_large.store(drops, Ordering::SeqCst);
+    }
+
+    pub(crate) fn slow_down(&self) {
+        self.state.is_slow.store(true, Ordering::SeqCst);
+    }
+
     pub(crate) fn cut(&self) {
         self.state.cuts.send_modify(|cuts| *cuts += 1);
     }
@@ -92,8 +120,21 @@ async fn pass(state: &State, mut client: TcpStream, node: &str) {
     };
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_node, mut to_node) = node.into_split();
+    let mut forgotten = state.forgotten.subscribe();
     let there = async {
-        let _ = tokio::io::copy(&mut from_client, &mut to_node).await;
+        let mut buffer = [0; 2_000];
+        while let Ok(read @ 1..) = from_client.read(&mut buffer).await {
+            if read > PACKET_BYTES && state.drops_large.load(Ordering::SeqCst) {
+                let _ = tokio::io::copy(&mut from_client, &mut tokio::io::sink()).await;
+                return;
+            }
+            if state.is_slow.load(Ordering::SeqCst) {
+                tokio::time::sleep(Duration::from_micros(50 * read as u64)).await;
+            }
+            if to_node.write_all(&buffer[..read]).await.is_err() {
+                return;
+            }
+        }
     };
     let back = async {
         let mut buffer = [0; 4_096];
@@ -107,7 +148,13 @@ async fn pass(state: &State, mut client: TcpStream, node: &str) {
         }
     };
     tokio::select! {
-        () = there => {}
-        () = back => {}
+        biased;
+        _ = forgotten.changed() => {}
+        () = there => return,
+        () = back => return,
     }
+    let _ = tokio::io::copy(&mut from_client, &mut tokio::io::sink()).await;
+    state.given_up.fetch_add(1, Ordering::SeqCst);
+    // The node never learns that the connection has ended.
+    std::future::pending().await
 }
