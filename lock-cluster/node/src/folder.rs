@@ -1,89 +1,111 @@
-//! Notices that the data directory is deleted, emptied or replaced while the member runs.
+//! Notices that the next start would not find what this member has acknowledged.
 //!
-//! Writes to an open file succeed even after it was deleted. So the member would continue to
-//! acknowledge entries that its next start does not find.
+//! Writes to an open file succeed even after it was deleted or replaced. So the member checks the
+//! files that hold its data: its identity, the files of its log, and its snapshot. Nothing else in
+//! the directory matters, and a file that is no longer written may be replaced by an equal copy.
 
-use std::fs;
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::raft::identity::{FILE, LOG};
+use crate::raft::identity::{self, Identity};
+use crate::raft::log::disk::{LogFile, LogFiles};
+use crate::raft::snapshot::{self, SnapshotDir};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// The log keeps this file open, so no other file can get its inode.
-const LOG_LOCK: &str = "LOCK";
 
 /// The data directory of a running member.
 #[derive(Clone)]
 pub(crate) struct Folder {
     dir: PathBuf,
-    /// The device and the inode of the log's lock file.
-    lock: (u64, u64),
+    identity: Arc<Identity>,
+    log: LogFiles,
+    snapshots: Arc<SnapshotDir>,
+    /// The files of the log, as the last check has found them.
+    seen: BTreeMap<PathBuf, Metadata>,
 }
 
 impl Folder {
-    /// Remembers a directory whose log is open.
-    pub(crate) fn of(dir: &Path) -> io::Result<Self> {
-        Ok(Self { dir: std::path::absolute(dir)?, lock: id_of_lock(dir)? })
+    /// Remembers a directory whose log is open, and makes all that it contains durable.
+    ///
+    /// A process that was killed between a write and its `fsync` has left that write in the
+    /// system's cache. The consensus library takes all that it finds for durable, and acknowledges it.
+    pub(crate) fn of(
+        dir: &Path,
+        identity: Arc<Identity>,
+        log: LogFiles,
+        snapshots: Arc<SnapshotDir>,
+    ) -> io::Result<Self> {
+        let dir = std::path::absolute(dir)?;
+        let mut seen = BTreeMap::new();
+        for LogFile { path, .. } in log.list() {
+            let file = File::open(dir.join(&path))?;
+            file.sync_all()?;
+            seen.insert(path, file.metadata()?);
+        }
+        // The other files were synced before they got their names.
+        for folder in [dir.join(identity::LOG), dir.join(snapshot::FOLDER), dir.clone()] {
+            File::open(folder)?.sync_all()?;
+        }
+        Ok(Self { dir, identity, log, snapshots, seen })
     }
 
     /// Waits until the directory no longer has what the member writes, and returns the reason.
-    pub(crate) async fn lost(self) -> String {
-        let mut had_snapshot = false;
+    pub(crate) async fn lost(mut self) -> String {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            let folder = self.clone();
-            let checked = tokio::task::spawn_blocking(move || folder.check(had_snapshot)).await;
-            had_snapshot |= matches!(checked, Ok(Ok(true)));
-            // Other errors, such as too many open files, say nothing about the data.
-            if let Ok(Err(error)) = checked
-                && matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
-            {
+            let (mut folder, files) = (self.clone(), self.log.list());
+            let checked = tokio::task::spawn_blocking(move || (folder.lost_file(&files), folder)).await;
+            let Ok((lost, folder)) = checked else { continue };
+            self = folder;
+            let is_purged = |path: &PathBuf| {
+                path.starts_with(identity::LOG) && self.log.list().iter().all(|file| file.path != *path)
+            };
+            // The log may have deleted one of its files during the check.
+            if let Some(path) = lost.filter(|path| !is_purged(path)) {
                 return format!(
-                    "its data directory {} was deleted, emptied or replaced while it ran, so a restart would \
-                     lose what it acknowledges",
-                    self.dir.display()
+                    "its data directory {} was deleted, emptied or replaced while it ran: a restart would not \
+                     find what it has written to the file {}",
+                    self.dir.display(),
+                    path.display()
                 );
             }
         }
     }
 
-    /// Fails with `NotFound` if a part is missing. Returns whether there is a snapshot.
-    fn check(&self, had_snapshot: bool) -> io::Result<bool> {
-        self.dir.join(FILE).metadata()?;
-        // A snapshot is only replaced by a newer one. The log no longer has its entries.
-        let has_snapshot = fs::read_dir(self.dir.join("snapshots"))?.next().is_some();
-        let files = fs::read_dir(self.dir.join(LOG))?.collect::<io::Result<Vec<_>>>()?;
-        let has_entries = files.iter().any(|file| file.file_name() != LOG_LOCK);
-        if has_entries && (has_snapshot || !had_snapshot) && id_of_lock(&self.dir)? == self.lock {
-            Ok(has_snapshot)
-        } else {
-            Err(ErrorKind::NotFound.into())
+    /// Returns a file that lacks acknowledged data. Blocks on the disk.
+    fn lost_file(&mut self, log: &[LogFile]) -> Option<PathBuf> {
+        if is_lost(self.identity.is_stored()) {
+            return Some(identity::FILE.into());
         }
+        if is_lost(self.snapshots.is_stored()) {
+            return Some(Path::new(snapshot::FOLDER).join(snapshot::FILE));
+        }
+        self.seen.retain(|path, _| log.iter().any(|file| file.path == *path));
+        log.iter().find(|file| is_lost(self.has_records(file))).map(|file| file.path.clone())
+    }
+
+    /// Whether the path still leads to all that the log has written to this file.
+    fn has_records(&mut self, file: &LogFile) -> io::Result<bool> {
+        let found = fs::metadata(self.dir.join(&file.path))?;
+        // The log keeps its files open, so no other file can get their inode. It only appends.
+        let is_same = self.seen.get(&file.path).is_none_or(|seen| {
+            (seen.dev(), seen.ino()) == (found.dev(), found.ino()) && seen.len() <= found.len()
+        });
+        let is_whole_copy = file.final_bytes == Some(found.len());
+        self.seen.insert(file.path.clone(), found);
+        Ok(is_same || is_whole_copy)
     }
 }
 
-fn id_of_lock(dir: &Path) -> io::Result<(u64, u64)> {
-    dir.join(LOG).join(LOG_LOCK).metadata().map(|file| (file.dev(), file.ino()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_snapshot_may_be_missing_only_until_there_was_one() {
-        let dir = tempfile::tempdir().unwrap();
-        for file in [FILE, "log/LOCK", "log/entries", "snapshots/one"].map(|name| dir.path().join(name)) {
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::write(file, "").unwrap();
-        }
-        let folder = Folder::of(dir.path()).unwrap();
-        assert!(folder.check(true).unwrap());
-        fs::remove_file(dir.path().join("snapshots/one")).unwrap();
-        assert!(!folder.check(false).unwrap());
-        assert_eq!(folder.check(true).unwrap_err().kind(), ErrorKind::NotFound);
+/// Other errors, such as too many open files, say nothing about the data.
+fn is_lost(is_there: io::Result<bool>) -> bool {
+    match is_there {
+        Ok(is_there) => !is_there,
+        Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
     }
 }

@@ -29,7 +29,7 @@ use crate::folder::Folder;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
 use crate::raft::peer::{Founding, Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
-use crate::raft::snapshot::SnapshotDir;
+use crate::raft::snapshot::{self, SnapshotDir};
 use crate::raft::{AddressBook, Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
@@ -99,8 +99,9 @@ impl Node {
         let identity = Arc::new(Identity::of_directory(dir, config.id).with_context(in_dir)?);
         let log = DiskLog::open(&dir.join("log"), faults.clone()).with_context(in_dir)?;
         identity.log_begun().with_context(in_dir)?;
-        let snapshots = Arc::new(SnapshotDir::open(&dir.join("snapshots")).with_context(in_dir)?);
-        let folder = Folder::of(dir).with_context(in_dir)?;
+        let snapshots = Arc::new(SnapshotDir::open(&dir.join(snapshot::FOLDER)).with_context(in_dir)?);
+        let folder =
+            Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
         let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
 
         let (replica, clock) = (Arc::new(Replica::default()), Arc::new(ClusterClock::default()));
@@ -127,6 +128,7 @@ impl Node {
         let consensus = consensus.await?.with_addresses(book).with_silence(move || contact.silence());
         // From now on `peers` knows the disks that the log records.
         peers.read_log(consensus.raft().metrics());
+        network.note_move(&consensus.logged_members());
         if let Some(cluster) = consensus.cluster() {
             // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another cluster's.
             identity.join(cluster).with_context(in_dir)?;
@@ -247,9 +249,10 @@ async fn leave_without_data(folder: Folder, peers: Arc<Peers>, consensus: Consen
 /// Says how a member that has lost its disk returns to the cluster, with commands to copy.
 fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member) -> String {
     format!(
-        "If its newest data still exists, put it back. Otherwise, while the other members run:\n  \
+        "If its newest data still exists, put it back, and start this program again. Only if that data is \
+         lost, and while the other members run:\n  \
          1. lockctl members remove {id}\n  \
-         2. Start this program again, with an empty data directory.\n  \
+         2. Move its data directory aside, and start this program again.\n  \
          3. lockctl members add {id} --peer-addr {peer_addr} --client-addr {client_addr}\n\
          See {LOST_DATA_HELP}"
     )

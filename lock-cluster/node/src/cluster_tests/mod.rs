@@ -13,6 +13,7 @@ mod expiry;
 mod founding;
 mod hand_over;
 mod large;
+mod operations;
 mod trouble;
 mod waiting;
 

@@ -18,7 +18,6 @@
 //! ```
 //!
 //! `log begun` is added when there is a log. From then on a directory without a log is refused.
-//! So is one with the line `older copy`, which `peer/older_copy.rs` adds.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -66,10 +65,6 @@ pub(crate) struct OtherCluster {
 /// Where the manual says how a member returns after it has lost its disk.
 pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
 
-/// What is wrong with a directory that was restored.
-pub(crate) const OLDER_COPY: &str = "an older copy: it lacks votes or log entries that this member has \
-                                     acknowledged, as after the restore of a disk or a virtual machine";
-
 pub(crate) const FILE: &str = "identity";
 const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
@@ -78,6 +73,7 @@ const FORMAT: &str = "lock-node 4";
 const FORMAT_2: &str = "lock-node 2";
 pub(crate) const LOG: &str = "log";
 const LOG_BEGUN: &str = "log begun";
+/// Version 0.6 has added this line on the word of another member, also to intact directories. It is ignored.
 const OLDER_COPY_MARK: &str = "older copy";
 
 impl Identity {
@@ -98,8 +94,8 @@ impl Identity {
                 let (disk, log_begun, cluster) = parse(&text, member)?;
                 if log_begun && !Self::has_log(dir) {
                     return Err(wrong(&format!(
-                        "its log is gone, and with it what this member voted and acknowledged. Remove the member, and \
-                         add it again with an empty directory: see {LOST_DATA_HELP}",
+                        "its log is gone, and with it what this member voted and acknowledged. If the log still exists, put it back. \
+                         Otherwise remove the member, and add it again with an empty directory: see {LOST_DATA_HELP}",
                     )));
                 }
                 Ok(identity(disk, cluster))
@@ -107,8 +103,8 @@ impl Identity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
                     return Err(wrong(&format!(
-                        "it has a log and no identity: an earlier version wrote it, or a part of it is lost. Start \
-                         with an empty directory; in a cluster that continues, remove the member first: see {LOST_DATA_HELP}",
+                        "it has a log and no identity: an earlier version wrote it, or a part of it is lost. If the \
+                         file identity still exists, put it back. Otherwise start with an empty directory; in a cluster that continues, remove the member first: see {LOST_DATA_HELP}",
                     )));
                 }
                 let new = identity(DiskId::new(), None);
@@ -160,12 +156,10 @@ impl Identity {
         }
     }
 
-    /// Makes each later start refuse this directory, also if no member remembers why.
-    pub(crate) fn mark_as_older_copy(&self) -> io::Result<()> {
-        // Held, so that two connections do not write the file at once.
-        let joined = self.joined();
-        let text = self.text(true, joined.map(|joined| joined.cluster));
-        self.replace(&format!("{text}{OLDER_COPY_MARK}\n"))
+    /// Whether the directory still has this identity. Blocks on the disk.
+    pub(crate) fn is_stored(&self) -> io::Result<bool> {
+        let text = fs::read(self.dir.join(FILE))?;
+        Ok(parse(&String::from_utf8_lossy(&text), self.member).is_ok_and(|(disk, ..)| disk == self.disk))
     }
 
     /// What this member shows to the others.
@@ -225,15 +219,11 @@ impl Identity {
         format!("{FORMAT}\nmember {}\ndisk {}\n{log_begun}{cluster}", self.member, self.disk)
     }
 
-    fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
-        self.replace(&self.text(log_begun, cluster))
-    }
-
     /// Replaces the file durably.
-    fn replace(&self, text: &str) -> io::Result<()> {
+    fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
         let new = self.dir.join(NEW_FILE);
         let mut file = File::create(&new)?;
-        file.write_all(text.as_bytes())?;
+        file.write_all(self.text(log_begun, cluster).as_bytes())?;
         file.sync_all()?;
         fs::rename(new, self.dir.join(FILE))?;
         File::open(&self.dir)?.sync_all()
@@ -260,14 +250,8 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
     if owner != member {
         return Err(wrong(&format!("it is member {owner}'s, and this is member {member}")));
     }
-    let rest: Vec<&str> = lines.collect();
+    let rest: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
     let cluster = match rest.as_slice() {
-        [.., OLDER_COPY_MARK] => {
-            return Err(wrong(&format!(
-                "it is {OLDER_COPY}. If the newest data still exists, put it back. Otherwise remove the \
-                 member, and add it again with an empty directory: see {LOST_DATA_HELP}",
-            )));
-        }
         [] | [LOG_BEGUN] => None,
         [LOG_BEGUN, cluster] => {
             let cluster = cluster.strip_prefix("cluster ").and_then(|cluster| cluster.parse().ok());

@@ -42,12 +42,16 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// All other members, from this node's log and its configuration.
     pub(crate) fn peers(&self) -> BTreeMap<u64, PeerNode> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
         let mut peers = (*self.configured).clone();
-        peers.extend(metrics.membership_config.membership().nodes().map(|(id, node)| (*id, node.clone())));
+        peers.extend(self.logged_members());
         peers.remove(&self.id);
         peers
+    }
+
+    /// All members in this node's log.
+    pub(crate) fn logged_members(&self) -> BTreeMap<u64, PeerNode> {
+        let metrics = self.raft.metrics();
+        metrics.borrow_watched().membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
     }
 
     /// The other members in this node's log; none if this node was removed.

@@ -13,7 +13,7 @@
 //! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,9 +36,17 @@ pub trait SnapshotStore: Send + Sync + 'static {
 /// Snapshots in a directory.
 pub struct SnapshotDir {
     dir: PathBuf,
-    /// The position of the stored one. Locked while it is replaced.
-    stored: Arc<Mutex<Option<Position>>>,
+    /// Locked while the snapshot is replaced.
+    stored: Arc<Mutex<Option<StoredFile>>>,
 }
+
+struct StoredFile {
+    last: Option<Position>,
+    fingerprint: Fingerprint,
+}
+
+/// The length of a snapshot's file, and its first bytes. They end with the checksum of the header.
+type Fingerprint = (u64, Vec<u8>);
 
 impl SnapshotDir {
     /// Opens the directory, and checks the snapshot in it.
@@ -48,8 +56,21 @@ impl SnapshotDir {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        let stored = read(dir)?.and_then(|snapshot| snapshot.meta.last_log_id);
+        let stored = match read(dir)? {
+            Some(Snapshot { meta, .. }) => {
+                Some(StoredFile { last: meta.last_log_id, fingerprint: fingerprint(dir)? })
+            }
+            None => None,
+        };
         Ok(Self { dir: dir.to_owned(), stored: Arc::new(Mutex::new(stored)) })
+    }
+
+    /// Whether the directory still has the newest snapshot, if there was one. Blocks on the disk.
+    pub(crate) fn is_stored(&self) -> io::Result<bool> {
+        match &*self.stored.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(stored) => Ok(fingerprint(&self.dir)? == stored.fingerprint),
+            None => Ok(true),
+        }
     }
 }
 
@@ -58,9 +79,10 @@ impl SnapshotStore for SnapshotDir {
         let (dir, stored) = (self.dir.clone(), self.stored.clone());
         let save = move || -> io::Result<()> {
             let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
-            if *stored < snapshot.meta.last_log_id {
+            let last = snapshot.meta.last_log_id;
+            if stored.as_ref().and_then(|stored| stored.last) < last {
                 write(&dir, &snapshot)?;
-                *stored = snapshot.meta.last_log_id;
+                *stored = Some(StoredFile { last, fingerprint: fingerprint(&dir)? });
             }
             Ok(())
         };
@@ -81,7 +103,9 @@ pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
     write(to, &Snapshot { meta, snapshot: snapshot.slice_ref(state) })
 }
 
-const FILE: &str = "snapshot";
+/// The name of the directory, within the data directory.
+pub(crate) const FOLDER: &str = "snapshots";
+pub(crate) const FILE: &str = "snapshot";
 const NEW_FILE: &str = "snapshot.new";
 /// Changes with the format.
 const MAGIC: &[u8; 8] = b"LTSNAP01";
@@ -102,6 +126,11 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
         state_crc: crc32fast::hash(state),
     });
     let header = header.map_err(io::Error::other)?;
+    // Until the first snapshot, the directory is empty, and a tool that cleans up may remove it.
+    if !dir.try_exists()? {
+        fs::create_dir(dir)?;
+        File::open(dir.join(".."))?.sync_all()?;
+    }
     let mut file = File::create(dir.join(NEW_FILE))?;
     file.write_all(MAGIC)?;
     file.write_all(&u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes())?;
@@ -111,6 +140,12 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
     file.sync_all()?;
     fs::rename(dir.join(NEW_FILE), dir.join(FILE))?;
     File::open(dir)?.sync_all()
+}
+
+fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
+    let (file, mut beginning) = (File::open(dir.join(FILE))?, Vec::new());
+    (&file).take(MAGIC.len() as u64 + 8).read_to_end(&mut beginning)?;
+    Ok((file.metadata()?.len(), beginning))
 }
 
 fn read(dir: &Path) -> io::Result<Option<Snapshot>> {
@@ -176,6 +211,27 @@ mod tests {
         let reopened = SnapshotDir::open(dir.path()).unwrap();
         reopened.save(snapshot(1, 19, "nineteen, after a restart")).await.unwrap();
         assert_eq!(stored(&reopened).await.as_deref(), Some(&b"twenty"[..]));
+    }
+
+    #[tokio::test]
+    async fn the_directory_may_be_missing_until_there_is_a_snapshot_and_then_only_that_one_counts() {
+        let data = tempfile::tempdir().unwrap();
+        let (dir, file) = (data.path().join(FOLDER), data.path().join(FOLDER).join(FILE));
+        let store = SnapshotDir::open(&dir).unwrap();
+        fs::remove_dir(&dir).unwrap();
+        assert!(store.is_stored().unwrap());
+        store.save(snapshot(1, 10, "ten")).await.unwrap();
+        let older = fs::read(&file).unwrap();
+        store.save(snapshot(1, 11, "ten")).await.unwrap();
+        let newest = fs::read(&file).unwrap();
+        fs::remove_file(&file).unwrap();
+        assert_eq!(store.is_stored().unwrap_err().kind(), io::ErrorKind::NotFound);
+        for (content, is_stored) in
+            [(&older[..], false), (&newest[..newest.len() - 1], false), (&newest, true)]
+        {
+            fs::write(&file, content).unwrap();
+            assert_eq!(store.is_stored().unwrap(), is_stored);
+        }
     }
 
     #[tokio::test]

@@ -18,8 +18,8 @@
 use std::io;
 use std::ops::Range;
 use std::os::fd::IntoRawFd as _;
-use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use lock_api::frame::decode;
@@ -32,6 +32,7 @@ use serde::de::DeserializeOwned;
 use super::device::{DeviceState, Flushed, LogDevice};
 use super::group_flush::GroupFlush;
 use crate::faults::NodeFaults;
+use crate::raft::identity::LOG;
 use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 use crate::slowness::DiskWatch;
 
@@ -67,8 +68,36 @@ impl DiskLog {
         Ok(Self { flushes, log, watch })
     }
 
+    pub(crate) fn files(&self) -> LogFiles {
+        LogFiles(Arc::downgrade(&self.log))
+    }
+
     fn log(&self) -> MutexGuard<'_, RaftLog<DiskTypes>> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Lists the files that a log needs. It does not keep the log open.
+#[derive(Clone)]
+pub(crate) struct LogFiles(Weak<Mutex<RaftLog<DiskTypes>>>);
+
+pub(crate) struct LogFile {
+    /// Within the data directory.
+    pub(crate) path: PathBuf,
+    /// `None` while records are added.
+    pub(crate) final_bytes: Option<u64>,
+}
+
+impl LogFiles {
+    pub(crate) fn list(&self) -> Vec<LogFile> {
+        let Some(log) = self.0.upgrade() else { return Vec::new() };
+        let stat = log.lock().unwrap_or_else(PoisonError::into_inner).stat();
+        let closed = stat.closed_chunks.iter().map(|chunk| (chunk.chunk_id, Some(chunk.size)));
+        let file = |(id, final_bytes)| LogFile {
+            path: Path::new(LOG).join(raft_log::chunked_wal::Config::chunk_file_name(id)),
+            final_bytes,
+        };
+        closed.chain([(stat.open_chunk.chunk_id, None)]).map(file).collect()
     }
 }
 

@@ -15,6 +15,8 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -25,6 +27,7 @@ use sha2::{Digest, Sha256};
 use snow::{Builder, HandshakeState, StatelessTransportState};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::delayed::Delayed;
 use crate::config::Secret;
@@ -113,6 +116,7 @@ impl Channel {
                 records: 0,
                 sealed: BytesMut::new(),
                 plain: BytesMut::new(),
+                parts: Parts::default(),
             },
         })
     }
@@ -219,11 +223,24 @@ pub(super) struct Receiver {
     sealed: BytesMut,
     /// Decrypted, but not yet a complete frame.
     plain: BytesMut,
+    pub(super) parts: Parts,
+}
+
+/// Counts the reads that have not completed a frame. On a slow network, they are the only progress
+/// for a long time. Clones share the count.
+#[derive(Clone, Default)]
+pub(super) struct Parts(Arc<AtomicU64>);
+
+impl Parts {
+    pub(super) fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 impl Receiver {
     /// The next frame; `None` at the end of the connection. Safe to cancel.
     pub(super) async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        let mut has_read = false;
         loop {
             if let Some(frame) = frame::take(&mut self.plain, FRAME_BYTES_MAX)? {
                 return Ok(Some(frame));
@@ -231,12 +248,27 @@ impl Receiver {
             if self.open_record()? {
                 continue;
             }
+            if has_read {
+                self.parts.0.fetch_add(1, Ordering::Relaxed);
+            }
+            has_read = true;
             self.sealed.reserve(READ_BYTES);
             if self.io.read_buf(&mut self.sealed).await? == 0 {
                 return match self.sealed.is_empty() && self.plain.is_empty() {
                     true => Ok(None),
                     false => Err(io::ErrorKind::UnexpectedEof.into()),
                 };
+            }
+        }
+    }
+
+    /// Does the same as [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take longer.
+    pub(super) async fn next_unless_silent(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
+        loop {
+            let parts = self.parts.count();
+            match timeout(silence, self.next()).await {
+                Err(_) if self.parts.count() > parts => {}
+                frame => return frame?,
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The sending end: what the consensus library calls to reach another member.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -13,7 +14,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::super::ids::DiskId;
 use super::super::types::{PeerNode, Position, Snapshot, Vote};
@@ -25,7 +26,7 @@ use super::messages::{
 };
 use super::network::{Connection, Peer, PeerNetwork};
 use super::older_copy::Seen;
-use super::pace::{RECONNECT_PAUSE, STALL_DEADLINE};
+use super::pace::{CALL_OVERDUE, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE};
 use super::pump::{Pump, Reply};
 
 impl RaftNetworkFactory<C> for PeerNetwork {
@@ -78,14 +79,32 @@ impl Peer {
 
     async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
         self.pass_faults().await?;
-        match self.call_over(self.connection(Purpose::Call).await?, &call).await {
-            Err(error) if error.kind() != io::ErrorKind::TimedOut => {}
-            answered => return answered,
-        }
-        // A spare can have ended unnoticed: the member's machine was restarted, or it runs a version
-        // before 0.6, which closes the connection after one call. Each call is safe to repeat.
+        let mut first = pin!(self.call_over(self.connection(Purpose::Call).await?, &call));
+        // A spare can be dead without a sign: a firewall has forgotten it. If a new connection
+        // opens while this one is still silent, the other spares are probably dead, too.
+        let replacement = async {
+            sleep(self.network.timing.scale(CALL_OVERDUE)).await;
+            self.open(Purpose::Call).await
+        };
+        let replacement = tokio::select! {
+            biased;
+            answered = &mut first => match answered {
+                // The member's machine was restarted, or it runs a version before 0.6, which closes
+                // the connection after one call.
+                Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
+                answered => return answered,
+            },
+            Ok(connection) = replacement => Some(connection),
+        };
         self.close_spares();
-        self.call_over(self.connection(Purpose::Call).await?, &call).await
+        // Each call is safe to repeat.
+        match replacement {
+            Some(connection) => tokio::select! {
+                Ok(answered) = first => Ok(answered),
+                answered = self.call_over(connection, &call) => answered,
+            },
+            None => self.call_over(self.connection(Purpose::Call).await?, &call).await,
+        }
     }
 
     async fn call_over(&self, mut connection: Connection, call: &Call) -> io::Result<Answered<Answer>> {
@@ -128,7 +147,7 @@ impl Peer {
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotAnswer> {
-        let stall = self.network.timing.scale(STALL_DEADLINE);
+        let stall = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
         self.pass_faults().await?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
         self.network.peers.note_disk(self.id, connection.disk);
@@ -141,16 +160,22 @@ impl Peer {
             membership: meta.last_membership,
             state_bytes: state.len() as u64,
         })?;
-        for chunk in state.chunks(CHUNK_BYTES) {
-            sender.put_raw(chunk)?;
-            timeout(stall, sender.write_all()).await.map_err(|_| late("sending a snapshot"))??;
-        }
-        sender.write_all().await?;
+        // The member sends signs of life for as long as parts arrive. A write says less: it can
+        // wait for a long time while the network carries what the system has already accepted.
+        let mut chunks = state.chunks(CHUNK_BYTES);
         loop {
-            let frame = timeout(stall, receiver.expect()).await;
-            let frame = frame.map_err(|_| late("installing a snapshot"))??;
-            if !frame.is_empty() {
-                return decode(&frame);
+            if sender.waiting() == 0
+                && let Some(chunk) = chunks.next()
+            {
+                sender.put_raw(chunk)?;
+            }
+            tokio::select! {
+                frame = receiver.expect() => match frame? {
+                    sign_of_life if sign_of_life.is_empty() => {}
+                    answer => return decode(&answer),
+                },
+                wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
+                () = sleep(stall) => return Err(late("sending a snapshot")),
             }
         }
     }

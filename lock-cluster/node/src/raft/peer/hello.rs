@@ -8,16 +8,17 @@
 //! * its disk is not the one that the log records for this member: then its votes and entries are lost, and it must not
 //!   take part until it was removed and added again (decision 0016).
 //!
-//! The last refusal stops a node for good. So it counts only from a node whose own disk is the one that the log records.
+//! The last refusal stops a node. So it counts only from a node whose own disk is the one that the log records.
 //!
 //! The opening end also sends the position of the newest membership that it knows. A node that knows an older one has an
 //! outdated record of disks, and does not refuse anyone because of it.
 //!
-//! Both ends add [`Notes`] to their greeting. A member that learns from them that it must stop
-//! closes the connection, and so takes part in nothing.
+//! Both ends add [`Notes`] to their greeting. A member that they show to be an older copy closes
+//! the connection. Only the notes of the accepting end can change anything (`peers.rs`).
 
 use std::io;
 
+use lock_api::frame::decode;
 use serde::{Deserialize, Serialize};
 
 use super::super::identity::PeerId;
@@ -44,6 +45,15 @@ pub(super) struct Hello {
     pub(super) purpose: Purpose,
     /// The newest membership that the opening end knows.
     pub(super) membership: Option<Position>,
+}
+
+/// A greeting that was accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Accepted {
+    pub(super) hello: Hello,
+    /// Whether empty frames may come between the answers to its entries. Releases before 0.7 would
+    /// take them for answers.
+    pub(super) reads_signs_of_life: bool,
 }
 
 /// The answer. A refusal ends the connection.
@@ -87,7 +97,8 @@ pub(super) async fn introduce(
     recorded: Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<DiskId> {
-    channel.sender.send(&(hello, peers.notes_for(hello.to))).await?;
+    let reads_signs_of_life = true;
+    channel.sender.send(&(hello, peers.notes_for(hello.to), reads_signs_of_life)).await?;
     let frame = channel.receiver.expect().await?;
     let (Welcome { disk, refusal }, notes) = decode_with_addition::<_, Notes>(&frame)?;
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
@@ -97,7 +108,7 @@ pub(super) async fn introduce(
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
         None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),
-        None => peers.read_notes(hello.to, disk, notes).map(|()| disk),
+        None => peers.believe(hello.to, disk, notes).map(|()| disk),
     }
 }
 
@@ -108,14 +119,16 @@ pub(super) async fn receive(
     me: PeerId,
     recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
     peers: &Peers,
-) -> io::Result<Result<Hello, Refusal>> {
-    let (hello, notes) = decode_with_addition::<Hello, Notes>(&channel.receiver.expect().await?)?;
+) -> io::Result<Result<Accepted, Refusal>> {
+    let frame = channel.receiver.expect().await?;
+    let (hello, notes) = decode_with_addition::<Hello, Notes>(&frame)?;
+    let reads_signs_of_life = matches!(decode::<(Hello, Option<Notes>, bool)>(&frame), Ok((.., true)));
     let refusal = refusal(&hello, me, recorded);
     if refusal.is_none() {
-        peers.read_notes(hello.from.member, hello.from.disk, notes)?;
+        peers.check(hello.from.member, notes.as_ref())?;
     }
     channel.sender.send(&(Welcome { disk: me.disk, refusal }, peers.notes_for(hello.from.member))).await?;
-    Ok(refusal.map_or(Ok(hello), Err))
+    Ok(refusal.map_or(Ok(Accepted { hello, reads_signs_of_life }), Err))
 }
 
 /// Returns why the sender of this hello must be refused, if it must.
@@ -141,7 +154,7 @@ mod tests {
     use super::super::test_support::pair;
     use super::*;
 
-    type Met = (io::Result<DiskId>, Result<Hello, Refusal>);
+    type Met = (io::Result<DiskId>, Result<Accepted, Refusal>);
 
     fn peer(member: u64, cluster: Option<ClusterId>) -> PeerId {
         PeerId { member, disk: DiskId::new(), cluster }
@@ -172,6 +185,20 @@ mod tests {
         let (opened, accepted) = meet([None, None], 3, [None, None]).await;
         assert!(opened.unwrap_err().to_string().contains("another member"));
         assert_eq!(accepted, Err(Refusal::OtherMember));
+    }
+
+    #[tokio::test]
+    async fn a_leader_of_an_earlier_release_gets_no_signs_of_life() {
+        assert!(meet([None, None], 2, [None, None]).await.1.unwrap().reads_signs_of_life);
+        let hello = Hello { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
+        let notes = Notes { peer_addr: "p".into(), client_url: "c".into(), seen: None };
+        let (mut near, mut far) = pair(1024).await;
+        near.sender.send(&hello).await.unwrap();
+        near.sender.send(&(hello, Some(notes))).await.unwrap();
+        for _ in 0..2 {
+            let accepted = receive(&mut far, peer(2, None), |_, _| None, &Peers::new(None)).await;
+            assert_eq!(accepted.unwrap(), Ok(Accepted { hello, reads_signs_of_life: false }));
+        }
     }
 
     #[tokio::test]
@@ -212,7 +239,7 @@ mod tests {
         for clusters in [[Some(opening), Some(opening)], [Some(opening), None], [None, Some(accepting)]] {
             let (opened, accepted) = meet(clusters, 2, [None, None]).await;
             opened.unwrap();
-            assert_eq!(accepted.unwrap().from.cluster, clusters[0]);
+            assert_eq!(accepted.unwrap().hello.from.cluster, clusters[0]);
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::runtime::Tokio;
 
 pub(super) type C = Cfg<Tokio>;
 
-/// Bytes of a snapshot in one frame. Each frame has a deadline, which a slow connection must be able to keep.
+/// Bytes of a snapshot in one frame.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The largest state that is accepted from a peer.
 pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;

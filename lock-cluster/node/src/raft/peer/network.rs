@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::FutureExt as _;
 use futures::future::select_ok;
@@ -22,7 +22,7 @@ use super::failure::silent_for;
 use super::hello::{Hello, Purpose, has_lost_its_disk, introduce};
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, SIGN_OF_LIFE};
 use super::peers::Peers;
-use crate::config::Addresses;
+use crate::config::{Addresses, is_unspecified};
 use crate::faults::NodeFaults;
 use crate::timing::Timing;
 
@@ -40,6 +40,8 @@ pub(crate) struct PeerNetwork {
     /// The members from this node's configuration.
     configured: Arc<BTreeMap<u64, PeerNode>>,
     addresses: Addresses,
+    /// The members at the start, if all of them have other addresses than the log records.
+    moved: Arc<OnceLock<BTreeMap<u64, PeerNode>>>,
     spares: Arc<Mutex<Vec<Connection>>>,
     spare_added: Arc<Notify>,
 }
@@ -60,6 +62,7 @@ impl PeerNetwork {
             timing: Timing::default(),
             configured: Arc::new(configured),
             addresses: Addresses::Logged,
+            moved: Arc::default(),
             spares: Arc::default(),
             spare_added: Arc::default(),
         }
@@ -70,9 +73,26 @@ impl PeerNetwork {
         Self { addresses, timing, ..self }
     }
 
+    /// Stops calling the members at their addresses in the log, if the configuration has none of these.
+    ///
+    /// The cluster has then moved, or it is a copy of one that still runs at those addresses. A copy
+    /// has the same ids as its original, so the two would mix their logs.
+    pub(crate) fn note_move(&self, logged: &BTreeMap<u64, PeerNode>) {
+        let stays = |(id, node): (&u64, &PeerNode)| {
+            self.configured.get(id).is_some_and(|configured| configured.peer_addr == node.peer_addr)
+        };
+        if !logged.iter().any(stays) {
+            // There is one start, so there is no second call.
+            let _ = self.moved.set(logged.clone());
+        }
+    }
+
     pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
         let mut node = node.clone();
-        if self.addresses == Addresses::Configured
+        // With another disk, it was added since the start, and the log has its present address.
+        let has_moved =
+            self.moved.get().and_then(|moved| moved.get(&id)).is_some_and(|it| it.disk == node.disk);
+        if (self.addresses == Addresses::Configured || has_moved || is_unspecified(&node.peer_addr))
             && let Some(configured) = self.configured.get(&id)
         {
             node.peer_addr.clone_from(&configured.peer_addr);
@@ -219,7 +239,7 @@ impl Peer {
         }
     }
 
-    /// Connects to the address in the log. All members may have moved while none was running, so the configured address is
+    /// Connects to the address in the log. The member may have moved, so the configured address is
     /// tried, too; but only if the log records a disk. Without that record, a removed member that still runs at the
     /// configured address could be mistaken for this one.
     async fn open_at_any_address(&self, purpose: Purpose) -> io::Result<Connection> {

@@ -17,6 +17,12 @@ pub const MEASURE_EVERY: Duration = Duration::from_secs(1);
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection may make no progress while a byte waits to be written or an answer is to come.
 pub const STALL_DEADLINE: Duration = Duration::from_secs(2);
+/// The same for a snapshot. Longer, because a snapshot begins again after a failure.
+pub(super) const SNAPSHOT_STALL_DEADLINE: Duration = Duration::from_secs(10);
+/// How often a member that is receiving a large message says so, with an empty frame.
+pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+/// How long a call waits for its answer before it also tries a new connection.
+pub const CALL_OVERDUE: Duration = Duration::from_secs(1);
 /// How often a silent connection sends an empty frame.
 pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 /// After so much silence the receiving end closes a connection: more than two signs of life.

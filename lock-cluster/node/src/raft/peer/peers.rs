@@ -15,10 +15,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::super::addresses::AddressBook;
-use super::super::identity::{Identity, OLDER_COPY};
+use super::super::identity::Identity;
 use super::super::ids::DiskId;
 use super::super::log::LogStore;
 use super::super::types::{PeerNode, Position};
+use super::channel::denied;
 use super::messages::C;
 use super::older_copy::{Memory, Seen};
 use crate::config::Member;
@@ -84,25 +85,39 @@ impl Peers {
         Some(Notes { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
     }
 
-    /// Reads the notes of a member that has shown this disk. Fails if this member must stop.
-    pub(super) fn read_notes(&self, member: u64, disk: DiskId, notes: Option<Notes>) -> io::Result<()> {
-        if let (Some(own), Some(Notes { peer_addr, client_url, seen })) = (&self.own, notes) {
-            own.addresses
-                .announce(member, PeerNode { peer_addr, client_url, disk: Some(disk), cluster: None });
-            if let Some(seen) = seen
-                && self.memory.is_behind(seen, own.identity.peer_id().disk, own.log.state()?)
-            {
-                // This blocks on the disk, but nothing else is left to do for this member.
-                if let Err(error) = own.identity.mark_as_older_copy() {
-                    tracing::warn!(%error, "cannot mark the data directory as an older copy");
-                }
-                self.expel(format!("its data directory is {OLDER_COPY}"));
-            }
+    /// Fails if this member must take part in nothing with the sender of these notes. Changes nothing.
+    pub(super) fn check(&self, member: u64, notes: Option<&Notes>) -> io::Result<()> {
+        if self.expelled.borrow().is_some() {
+            return Err(io::Error::other("this member must stop"));
         }
-        match self.expelled.borrow().is_some() {
-            true => Err(io::Error::other("this member must stop")),
+        match self.is_behind(notes)? {
+            true => Err(denied(older_copy(member))),
             false => Ok(()),
         }
+    }
+
+    /// Acts on the notes of the process that has answered at a member's address, and was accepted.
+    ///
+    /// The notes of a process that calls this member are only [checked](Peers::check). It could be
+    /// a member that was removed, or a copy of a member that runs somewhere else.
+    pub(super) fn believe(&self, member: u64, disk: DiskId, notes: Option<Notes>) -> io::Result<()> {
+        let is_present = self.recorded(member).0 == Some(disk);
+        if is_present && self.is_behind(notes.as_ref())? {
+            self.expel(older_copy(member));
+        }
+        self.check(member, notes.as_ref())?;
+        if let (Some(own), Some(Notes { peer_addr, client_url, .. })) = (&self.own, notes) {
+            own.addresses
+                .announce(member, PeerNode { peer_addr, client_url, disk: Some(disk), cluster: None });
+        }
+        Ok(())
+    }
+
+    fn is_behind(&self, notes: Option<&Notes>) -> io::Result<bool> {
+        let (Some(own), Some(seen)) = (&self.own, notes.and_then(|notes| notes.seen)) else {
+            return Ok(false);
+        };
+        Ok(self.memory.is_behind(seen, own.identity.peer_id().disk, own.log.state()?))
     }
 
     /// A leader has sent something.
@@ -177,6 +192,13 @@ impl Peers {
             None => std::future::pending().await,
         }
     }
+}
+
+fn older_copy(witness: u64) -> String {
+    format!(
+        "its data directory is an older copy: member {witness} has seen votes or log entries on this disk that it \
+         lacks, as after the restore of a disk or a virtual machine. The directory was not changed"
+    )
 }
 
 /// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and strangers can

@@ -102,6 +102,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
                 self.last_step = Instant::now();
             }
             let done = match step {
+                // The follower is still receiving a request.
+                Ok(Step::Answer(Some(frame))) if frame.is_empty() => Ok(()),
                 Ok(Step::Answer(Some(frame))) if self.outstanding > 0 => {
                     self.outstanding -= 1;
                     let answer = Appended::decode(&frame);

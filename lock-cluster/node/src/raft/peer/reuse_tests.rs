@@ -85,6 +85,26 @@ async fn a_member_of_an_earlier_release_may_close_the_connection_after_each_vote
 }
 
 #[tokio::test]
+async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
+    let (listener, dirs) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), dirs());
+    let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
+    let (mut network, second) = (network(dirs[0].path()), identity(dirs[1].path(), 2));
+    let vote = Vote::new(1, 1);
+    let answering = async {
+        let _silent = accept(&listener, &second, Duration::ZERO).await.unwrap();
+        let mut new = accept(&listener, &second, Duration::ZERO).await.unwrap();
+        assert!(matches!(new.receiver.receive().await, Ok(Call::Vote(_))));
+        new.sender.send(&Answer::Vote(VoteResponse::new(vote, None, true))).await.unwrap();
+        std::future::pending().await
+    };
+    let mut link = network.new_client(2, &node).await;
+    tokio::select! {
+        answer = link.vote(VoteRequest::new(vote, None), RPCOption::new(SOON)) => assert_eq!(answer.unwrap().vote, vote),
+        () = answering => {}
+    }
+}
+
+#[tokio::test]
 async fn a_spare_is_not_used_for_a_member_that_was_replaced() {
     let dirs = dirs();
     let (node, peer) = second_member(&dirs).await;

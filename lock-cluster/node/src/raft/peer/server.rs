@@ -16,7 +16,7 @@ use service_kit::{Slot, Slots};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::super::consensus::Consensus;
@@ -24,12 +24,12 @@ use super::super::identity::Identity;
 use super::super::ids::ClusterId;
 use super::super::types::{Meta, Position, Snapshot};
 use super::channel::{Channel, Key, Receiver, Sender, denied};
-use super::hello::{self, Hello, Purpose};
+use super::hello::{self, Accepted, Hello, Purpose};
 use super::messages::{
     Answer, Appended, C, Call, PeerStatus, STATE_BYTES_MAX, SnapshotAnswer, SnapshotHeader, check_terms,
 };
 use super::older_copy::Progress;
-use super::pace::{IDLE_DEADLINE, STALL_DEADLINE};
+use super::pace::{IDLE_DEADLINE, PROGRESS_EVERY, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE};
 use super::peers::Peers;
 use crate::faults::NodeFaults;
 use crate::runtime::Tokio;
@@ -97,7 +97,7 @@ impl PeerPort {
             let hello = hello::receive(&mut channel, self.identity.peer_id(), recorded, &self.peers).await?;
             io::Result::Ok((hello.map_err(|refusal| denied(refusal.to_string()))?, channel))
         };
-        let (hello, channel) = tokio::select! {
+        let (Accepted { hello, reads_signs_of_life }, channel) = tokio::select! {
             introduced = timeout(self.stall_deadline(), introduced) => introduced??,
             () = slot.lost() => return Ok(()),
         };
@@ -107,7 +107,7 @@ impl PeerPort {
             Purpose::Append => {
                 // Noted before any entry comes: if this node has lost its disk, the leader closes the connection now.
                 self.peers.note_leader();
-                self.append(hello, channel).await
+                self.append(hello, channel, reads_signs_of_life).await
             }
             Purpose::Call => self.calls(hello, channel).await,
             Purpose::Snapshot => self.snapshot(hello, channel).await,
@@ -137,7 +137,14 @@ impl PeerPort {
     }
 
     /// Passes requests to the library as they come, and sends the answers back in the same order.
-    async fn append(&self, hello: Hello, Channel { mut sender, receiver }: Channel) -> io::Result<()> {
+    ///
+    /// On a slow network, one request can take longer than the leader waits for an answer. So the
+    /// leader gets signs of life while its parts arrive.
+    async fn append(&self, hello: Hello, channel: Channel, reads_signs_of_life: bool) -> io::Result<()> {
+        let Channel { mut sender, receiver } = channel;
+        let (parts, mut reported) = (receiver.parts.clone(), receiver.parts.count());
+        let mut reports = interval(PROGRESS_EVERY);
+        reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));
         // The library ends its stream when it refuses a request. The leader then begins another one.
         loop {
@@ -147,7 +154,19 @@ impl PeerPort {
             let mut answers = Box::pin(answers).ready_chunks(ANSWERS_AT_ONCE);
             let mut is_refused = false;
             while !is_refused {
-                let Some(ready) = answers.next().await else { return Ok(()) };
+                let ready = tokio::select! {
+                    biased;
+                    ready = answers.next() => ready,
+                    _ = reports.tick(), if reads_signs_of_life => {
+                        if parts.count() == reported {
+                            continue;
+                        }
+                        sender.put_raw(&[])?;
+                        Some(Vec::new())
+                    }
+                };
+                reported = parts.count();
+                let Some(ready) = ready else { return Ok(()) };
                 for answer in ready {
                     let answer = answer.map_err(io::Error::other)?;
                     is_refused |= answer.is_err();
@@ -251,10 +270,11 @@ impl PeerPort {
         if !self.faults.hears(hello.from.member) {
             return silence().await;
         }
-        let header: SnapshotHeader = timeout(self.stall_deadline(), receiver.receive()).await??;
+        let stall_deadline = self.consensus.timing.scale(SNAPSHOT_STALL_DEADLINE);
+        let header: SnapshotHeader = timeout(stall_deadline, receiver.receive()).await??;
         self.join(hello.from.cluster).await?;
         let installing = async {
-            let state = receive_state(&mut receiver, header.state_bytes, self.stall_deadline()).await?;
+            let state = receive_state(&mut receiver, header.state_bytes, stall_deadline).await?;
             tracing::info!(peer.id = hello.from.member, bytes = state.len(), "received a snapshot");
             self.peers.memory.note_snapshot(header.last);
             let meta = Meta { last_log_id: header.last, last_membership: header.membership };
@@ -269,14 +289,14 @@ impl PeerPort {
     }
 }
 
-/// Sends empty frames until `work` is done. Without them the sender of a snapshot gives up after [`STALL_DEADLINE`].
+/// Sends empty frames until `work` is done. Without them the sender of a snapshot gives up.
 pub(super) async fn with_signs_of_life<T>(
     sender: &mut Sender,
     work: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     let mut work = pin!(work);
     loop {
-        match timeout(STALL_DEADLINE / 4, &mut work).await {
+        match timeout(PROGRESS_EVERY, &mut work).await {
             Ok(done) => return done,
             Err(_) => {
                 sender.put_raw(&[])?;
@@ -289,13 +309,12 @@ pub(super) async fn with_signs_of_life<T>(
 /// The next request on a connection; `None` when there will be none, for whatever reason.
 async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T> {
     loop {
-        let request = match timeout(IDLE_DEADLINE, receiver.next()).await {
-            Ok(Ok(None)) => return None,
+        let request = match receiver.next_unless_silent(IDLE_DEADLINE).await {
+            Ok(None) => return None,
             // A sign of life.
-            Ok(Ok(Some(frame))) if frame.is_empty() => continue,
-            Ok(Ok(Some(frame))) => decode(&frame),
-            Ok(Err(error)) => Err(error),
-            Err(late) => Err(late.into()),
+            Ok(Some(frame)) if frame.is_empty() => continue,
+            Ok(Some(frame)) => decode(&frame),
+            Err(error) => Err(error),
         };
         return request.inspect_err(|error| tracing::debug!(%error, "a connection of a member ended")).ok();
     }
@@ -314,7 +333,7 @@ pub(super) async fn receive_state(
     }
     let mut state = BytesMut::new();
     while (state.len() as u64) < bytes {
-        let chunk = timeout(stall_deadline, receiver.expect()).await??;
+        let chunk = receiver.next_unless_silent(stall_deadline).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
         if chunk.is_empty() || (state.len() + chunk.len()) as u64 > bytes {
             return Err(refused("its parts do not add up"));
         }

@@ -13,7 +13,7 @@ use super::channel::Channel;
 use super::messages::{C, CHUNK_BYTES, SnapshotAnswer, SnapshotHeader};
 use super::pace::STALL_DEADLINE;
 use super::server::{receive_state, with_signs_of_life};
-use super::test_support::{accept, identity, network, request};
+use super::test_support::{accept, identity, network, pair, request};
 use crate::raft::types::{Membership, Meta, PeerNode, Snapshot, Vote};
 
 /// How long the slow line delays a handshake. Less than connecting may take.
@@ -53,7 +53,28 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     answering.abort();
 }
 
-const STATE: &[u8] = &[7; 3 * CHUNK_BYTES + 1];
+/// More than the buffers of a socket take, so the sender cannot write while the member does not read.
+static STATE: [u8; 200 * CHUNK_BYTES + 1] = [0; _];
+
+#[tokio::test(start_paused = true)]
+async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
+    for (pause, arrives) in [(STALL_DEADLINE / 2, true), (STALL_DEADLINE * 3, false)] {
+        let (mut near, mut far) = pair(1 << 10).await;
+        near.sender.put_raw(&STATE[..CHUNK_BYTES]).unwrap();
+        let trickling = async {
+            loop {
+                near.sender.write_some().await.unwrap();
+                sleep(pause).await;
+            }
+        };
+        tokio::select! {
+            state = receive_state(&mut far.receiver, CHUNK_BYTES as u64, STALL_DEADLINE) => {
+                assert_eq!(state.is_ok(), arrives);
+            }
+            () = trickling => {}
+        }
+    }
+}
 
 #[tokio::test]
 async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
@@ -65,7 +86,8 @@ async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
         let Channel { mut sender, mut receiver } = accept(&listener, &second, Duration::ZERO).await.unwrap();
         let answer = with_signs_of_life(&mut sender, async {
             let header: SnapshotHeader = receiver.receive().await?;
-            assert_eq!(receive_state(&mut receiver, header.state_bytes, STALL_DEADLINE).await?, STATE);
+            sleep(STALL_DEADLINE * 3 / 2).await;
+            assert!(receive_state(&mut receiver, header.state_bytes, STALL_DEADLINE).await? == STATE[..]);
             sleep(STALL_DEADLINE * 3 / 2).await;
             Ok(SnapshotAnswer::Done(header.vote))
         });
@@ -74,7 +96,7 @@ async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
     });
     let snapshot = Snapshot {
         meta: Meta { last_log_id: None, last_membership: Membership::default() },
-        snapshot: Bytes::from_static(STATE),
+        snapshot: Bytes::from_static(&STATE),
     };
     let vote = Vote::new_committed(1, 1);
     let mut link = network(dirs[0].path()).new_client(2, &node).await;

@@ -16,6 +16,11 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
+fn log_file(dir: &Path) -> PathBuf {
+    let mut files = fs::read_dir(dir.join("log")).unwrap().map(|file| file.unwrap().path());
+    files.find(|file| !file.ends_with("LOCK")).unwrap()
+}
+
 impl Fleet {
     fn copy_of(&self, at: usize, name: &str) -> PathBuf {
         let path = self.dirs.path().join(name);
@@ -73,10 +78,13 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     fleet.fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
     fleet.grants().await;
 
-    // After a restart of the others, only the directory itself remembers.
-    fleet.kill_all().await;
+    // It has changed nothing in its directory, and is refused again.
+    assert_eq!(
+        fs::read(fleet.dir(restored).join("identity")).unwrap(),
+        fs::read(older.join("identity")).unwrap()
+    );
     fleet.start(restored, &[]);
-    fleet.fails_with(restored, &["opening the data directory", "an older copy", "add it again"]).await;
+    fleet.fails_with(restored, &["an older copy"]).await;
 
     fleet.put_back(restored, &newest);
     fleet.start_all().await;
@@ -136,10 +144,15 @@ async fn a_whole_cluster_can_be_restored_while_it_is_stopped() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_stops_when_its_directory_is_deleted_emptied_or_replaced() {
-    let damages: [fn(&Path); 5] = [
+    let damages: [fn(&Path); 6] = [
         |dir| fs::remove_dir_all(dir).unwrap(),
         |dir| fs::remove_file(dir.join("identity")).unwrap(),
-        |dir| fs::remove_dir_all(dir.join("snapshots")).unwrap(),
+        // A backup is put over it, as rsync does that, and as cp does.
+        |dir| {
+            fs::copy(log_file(&dir.with_file_name("backup")), dir.join("new")).unwrap();
+            fs::rename(dir.join("new"), log_file(dir)).unwrap();
+        },
+        |dir| _ = fs::copy(log_file(&dir.with_file_name("backup")), log_file(dir)).unwrap(),
         |dir| {
             let files = fs::read_dir(dir.join("log")).unwrap().map(|file| file.unwrap().path());
             files.filter(|file| !file.ends_with("LOCK")).for_each(|file| fs::remove_file(file).unwrap());
@@ -153,9 +166,83 @@ async fn a_member_stops_when_its_directory_is_deleted_emptied_or_replaced() {
     futures::future::join_all(damages.map(async |damage| {
         let mut fleet = Fleet::of(1);
         fleet.start_all().await;
+        fleet.copy_of(0, "backup");
         fleet.grants().await;
+        // A restart notes the present length of the log.
+        fleet.kill_all().await;
+        fleet.start_all().await;
         damage(&fleet.dir(0));
         fleet.fails_with(0, &["deleted, emptied or replaced", &fleet.dir(0).display().to_string()]).await;
     }))
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_continues_when_files_without_data_come_and_go() {
+    let mut fleet = Fleet::of(1);
+    fleet.start_all().await;
+    let dir = fleet.dir(0);
+    let changes: [fn(&Path); 2] = [
+        |dir| {
+            fs::write(dir.join("snapshots/.tmp"), "").unwrap();
+            fs::copy(dir.join("identity"), dir.join("new")).unwrap();
+            fs::rename(dir.join("new"), dir.join("identity")).unwrap();
+        },
+        |dir| {
+            fs::remove_dir_all(dir.join("snapshots")).unwrap();
+            fs::remove_file(dir.join("log/LOCK")).unwrap();
+        },
+    ];
+    for change in changes {
+        change(&dir);
+        // The member checks twice in a second.
+        let stops =
+            testkit::found_within(Duration::from_millis(1_200), async || (!fleet.runs(0)).then_some(()));
+        assert!(stops.await.is_none(), "{}", fleet.log(0));
+        fleet.grants().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_that_an_earlier_release_has_marked_as_an_older_copy_works_again() {
+    let mut fleet = Fleet::of(1);
+    fleet.start_all().await;
+    fleet.grants().await;
+    fleet.kill_all().await;
+    let file = fleet.dir(0).join("identity");
+    let intact = fs::read_to_string(&file).unwrap();
+    fs::write(&file, format!("{intact}older copy\n")).unwrap();
+    fleet.start_all().await;
+    fleet.grants().await;
+    assert_eq!(fs::read_to_string(&file).unwrap(), intact);
+}
+
+/// A member that starts alone writes nothing, so only its start can sync the log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
+    match testkit::command("strace").args(["-o", "/dev/null", "true"]).output().await {
+        Ok(output) if output.status.success() => {}
+        Ok(_) => return testkit::skip_on_this_system("the right to trace a process"),
+        Err(_) if cfg!(target_os = "linux") => return testkit::skip("strace; apt-get install strace"),
+        Err(_) => return testkit::skip_on_this_system("strace"),
+    }
+    let mut fleet = Fleet::of(2);
+    fleet.start_all().await;
+    let follower = 1 - fleet.leader().await;
+    fleet.grants().await;
+    fleet.kill_all().await;
+
+    let (node, mut traced) = (fleet.command(follower, &[]), testkit::command("strace"));
+    let node = node.as_std();
+    // With -D, the member is the test's child. The calls appear in its log, each with its file.
+    traced
+        .args(["-D", "-f", "-y", "-e", "trace=fsync,fdatasync"])
+        .arg(node.get_program())
+        .args(node.get_args());
+    traced.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    fs::remove_file(fleet.log_file(follower)).unwrap();
+    fleet.spawn(follower, traced);
+    fleet.says(&[follower], "member of the lock cluster started").await;
+    let log = fleet.log(follower);
+    assert!(log.split("member of the lock cluster started").next().unwrap().contains(".wal>"), "{log}");
 }

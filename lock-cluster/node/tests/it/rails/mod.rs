@@ -6,6 +6,7 @@ mod abuse;
 mod disk;
 mod folders;
 mod mixed;
+mod network;
 mod readiness;
 mod tokens;
 
