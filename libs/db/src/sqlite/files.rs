@@ -2,6 +2,9 @@
 //!
 //! SQLite continues to write to such a file, and reports each commit as durable. But the next start
 //! would not find it. So the pools lend no connection unless each path still names the open file.
+//!
+//! The log's index (`-shm`) has no data, but it has the locks: a process that opens the database
+//! later would make a new one, and could write at the same time as this one.
 
 use std::{
     io,
@@ -57,9 +60,18 @@ impl Files {
                 Err(error) => format!("became unreachable ({error})"),
             };
             *self.passed_at.lock() = None;
+            let consequence = match path.as_os_str().as_encoded_bytes().ends_with(b"-shm") {
+                true => {
+                    "so another process could write at the same time. No data is lost: stop all services that \
+                         use this database, and start them again"
+                }
+                false => {
+                    "so a restart would lose each write. If it was moved, move it back. Otherwise stop the \
+                          service, and start it again with the newest data that you have"
+                }
+            };
             return Err(cannot_write(format!(
-                "{} {change} while the service ran, so a restart would lose each write. Stop the service, \
-                 restore its data, and start it again",
+                "{} {change} while the service ran, {consequence}",
                 path.display()
             )));
         }

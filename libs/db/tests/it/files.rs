@@ -71,7 +71,10 @@ async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_ch
         (|folder| fs::rename(folder, folder.with_extension("old")).unwrap(), "a.db was deleted or moved"),
         (|folder| fs::remove_file(folder.join("a.db")).unwrap(), "a.db was deleted"),
         (|folder| fs::remove_file(folder.join("a.db-wal")).unwrap(), "a.db-wal was deleted"),
-        (|folder| fs::remove_file(folder.join("a.db-shm")).unwrap(), "a.db-shm was deleted"),
+        (
+            |folder| fs::remove_file(folder.join("a.db-shm")).unwrap(),
+            "a.db-shm was deleted or moved while the service ran, so another",
+        ),
         (replace, "a.db was replaced"),
     ];
     for (damage, why) in damages {
@@ -87,6 +90,25 @@ async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_ch
         db.write(async |tx| Ok(tx.commit(()))).await.unwrap_err();
         db.close().await;
     }
+}
+
+#[tokio::test]
+async fn a_folder_that_is_moved_back_works_again_and_other_files_in_it_do_not_matter() {
+    let dir = tempfile::tempdir().unwrap();
+    let (folder, away) = (dir.path().join("data"), dir.path().join("away"));
+    let db = connect(&sqlite_url(&folder.join("a.db"))).await;
+    New::of("ana", 1).insert(&db).await.unwrap();
+    fs::rename(&folder, &away).unwrap();
+    eventually(SOON, "the check to fail", async || db.ping().await.err()).await;
+    fs::rename(&away, &folder).unwrap();
+    let empty = |file: &fs::DirEntry| file.metadata().unwrap().len() == 0;
+    for file in fs::read_dir(&folder).unwrap().map(Result::unwrap).filter(empty) {
+        fs::remove_file(file.path()).unwrap();
+    }
+    fs::write(folder.join("a.db.tmp"), "").unwrap();
+    eventually(SOON, "the check to pass", async || db.ping().await.ok()).await;
+    New::of("ben", 1).insert(&db).await.unwrap();
+    assert_eq!(owners(&db).await.len(), 2);
 }
 
 #[tokio::test]
