@@ -18,6 +18,8 @@ use crate::world::World;
 
 /// The time between two faults.
 const PAUSE_MS: std::ops::Range<u64> = 50..1_200;
+/// More than a heartbeat, and at most a few commands.
+const SIZE_LIMIT_BYTES: std::ops::Range<usize> = 24..160;
 /// A good network also loses, repeats and delays some messages.
 const GOOD_WEATHER: Weather = Weather { lost: 5, doubled: 5, slow: 5 };
 
@@ -55,6 +57,10 @@ enum Fault {
     HandOver,
     /// A member is removed or added.
     ChangeMembers,
+    /// A firewall forgets the open connections of a node, and passes new ones.
+    ForgetConnections,
+    /// The messages between a node and the others are lost if they are large. Heartbeats and votes pass.
+    LoseLargeMessages,
 }
 
 /// Injects faults until `end`, and leaves them unrepaired. Fails if a healthy majority makes no progress.
@@ -174,5 +180,13 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
             }
         }
         Fault::ChangeMembers => world.change_members(rng),
+        Fault::ForgetConnections => {
+            let others = world.ids().chain(world.clients()).filter(|_| rng.random_bool(0.7));
+            others.for_each(|other| world.network.forget(node, other));
+        }
+        Fault::LoseLargeMessages => {
+            let bytes = rng.random_range(SIZE_LIMIT_BYTES);
+            world.ids().for_each(|other| world.network.limit_size(node, other, bytes));
+        }
     }
 }

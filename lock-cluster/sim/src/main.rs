@@ -14,7 +14,7 @@ use lock_sim::{Counts, Plan, Plant, Report, run};
 /// Simulates the lock cluster under faults, and checks what its clients see.
 ///
 /// Members crash and lose writes that were not flushed. They stop and continue, and are disconnected. Messages are lost,
-/// late or repeated. Members are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
+/// late or repeated; connections become silent, and large messages do not pass. Members are up to 300 ms apart, disks are slow, clocks differ, clients die. A majority that can
 /// talk has to make progress. Then everything is repaired, and the cluster has to
 /// recover. The same seed always gives the same run.
 #[derive(Debug, Parser)]

@@ -3,6 +3,9 @@
 //! A message can be lost, late or delivered twice. A connection can fail in one direction. A lost message is not reported
 //! to its sender. A caller that stops waiting closes its connection; that is also a message, which arrives after the call,
 //! late or never, and ends the work of the receiver.
+//!
+//! Two faults pass some messages and not others. A firewall can forget the open connections between two endpoints, and
+//! pass new ones. And a path can lose all messages above a size, as with a wrong MTU.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -35,6 +38,10 @@ struct Inner {
     trace: Trace,
     members: BTreeMap<Endpoint, Arc<Member>>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// The largest message that passes, in bytes.
+    size_limits: BTreeMap<(Endpoint, Endpoint), usize>,
+    /// How often the connections between two endpoints were forgotten.
+    forgotten: BTreeMap<(Endpoint, Endpoint), u64>,
     site: Site,
     weather: Weather,
     has_streams: bool,
@@ -48,6 +55,13 @@ pub(crate) struct Weather {
     pub(crate) lost: u32,
     pub(crate) doubled: u32,
     pub(crate) slow: u32,
+}
+
+/// What a firewall knows of a connection.
+#[derive(Clone, Copy)]
+pub(crate) struct Flow {
+    way: (Endpoint, Endpoint),
+    forgotten_before: u64,
 }
 
 /// The kind of a message, for the trace.
@@ -71,6 +85,8 @@ impl Network {
             trace,
             members: BTreeMap::new(),
             cut: BTreeSet::new(),
+            size_limits: BTreeMap::new(),
+            forgotten: BTreeMap::new(),
             weather: Weather::default(),
             messages: 0,
             lost: 0,
@@ -105,13 +121,43 @@ impl Network {
         }
     }
 
-    /// Ends all cuts.
-    pub(crate) fn connect_all(&self) {
-        self.inner().cut.clear();
+    /// Loses the messages between two endpoints that have more bytes than this.
+    pub(crate) fn limit_size(&self, one: Endpoint, other: Endpoint, bytes: usize) {
+        self.inner().size_limits.extend([((one, other), bytes), ((other, one), bytes)]);
     }
 
-    pub(crate) fn is_cut(&self, from: Endpoint, to: Endpoint) -> bool {
-        self.inner().cut.contains(&(from, to))
+    /// Whether a message is small enough for its way.
+    pub(crate) fn fits(&self, way: (Endpoint, Endpoint), bytes: impl FnOnce() -> usize) -> bool {
+        self.inner().size_limits.get(&way).is_none_or(|limit| bytes() <= *limit)
+    }
+
+    /// Loses all further messages of the connections that are open between two endpoints.
+    pub(crate) fn forget(&self, one: Endpoint, other: Endpoint) {
+        for way in [(one, other), (other, one)] {
+            *self.inner().forgotten.entry(way).or_default() += 1;
+        }
+    }
+
+    /// Returns the flow of a connection that is opened now.
+    pub(crate) fn flow(&self, way: (Endpoint, Endpoint)) -> Flow {
+        Flow { way, forgotten_before: self.inner().forgotten.get(&way).copied().unwrap_or_default() }
+    }
+
+    pub(crate) fn is_forgotten(&self, flow: Flow) -> bool {
+        self.flow(flow.way).forgotten_before > flow.forgotten_before
+    }
+
+    /// Ends all cuts and limits of size.
+    pub(crate) fn connect_all(&self) {
+        let mut inner = self.inner();
+        inner.cut.clear();
+        inner.size_limits.clear();
+    }
+
+    /// Whether messages of all sizes can pass.
+    pub(crate) fn is_open(&self, from: Endpoint, to: Endpoint) -> bool {
+        let inner = self.inner();
+        !inner.cut.contains(&(from, to)) && !inner.size_limits.contains_key(&(from, to))
     }
 
     /// Changes the lasting round trip between two endpoints.
@@ -204,6 +250,7 @@ impl Call {
         hung_up: oneshot::Receiver<()>,
     ) {
         let Self { network, way, kind } = self;
+        let flow = network.flow(way);
         let Some(delay) = network.send(way, kind, Step::Call) else {
             return;
         };
@@ -230,7 +277,9 @@ impl Call {
             };
             if let Select2::Second(value) = SimRt::select2(Box::pin(cancelled), work).await {
                 let answer = async move {
-                    if let Some(delay) = answers.send((way.1, way.0), kind, Step::Answer) {
+                    if !answers.is_forgotten(flow)
+                        && let Some(delay) = answers.send((way.1, way.0), kind, Step::Answer)
+                    {
                         SimRt::sleep(delay).await;
                         let _ = reply.send(value);
                     }
@@ -241,7 +290,9 @@ impl Call {
         drop(Scope::spawn(Some(member.scope().clone()), working));
         // Nothing is sent on this channel. It closes when the caller has its answer, or no longer waits for it.
         let _ = hung_up.await;
-        if let Some(delay) = network.send(way, kind, Step::HangUp) {
+        if !network.is_forgotten(flow)
+            && let Some(delay) = network.send(way, kind, Step::HangUp)
+        {
             SimRt::sleep(delay).await;
             let _ = cancel.send(());
         }

@@ -74,7 +74,7 @@ impl World {
         let known: Vec<BTreeSet<Endpoint>> = self.ids().flat_map(voters).collect();
         let subset = |bits: u64| self.ids().filter(|id| bits >> (id - 1) & 1 == 1).collect::<BTreeSet<_>>();
         (1..1 << self.nodes()).map(subset).find(|nodes| {
-            let reaches_all = |from| nodes.iter().all(|to| from == *to || !self.network.is_cut(from, *to));
+            let reaches_all = |from| nodes.iter().all(|to| from == *to || self.network.is_open(from, *to));
             nodes.iter().all(|id| self.is_healthy(*id) && reaches_all(*id))
                 && nodes.iter().any(|id| !voters(*id).is_empty())
                 && known.iter().all(|voters| voters.intersection(nodes).count() > voters.len() / 2)

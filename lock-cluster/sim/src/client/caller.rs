@@ -1,15 +1,17 @@
 //! A client's requests to the cluster. The real rules decide which node is asked, and when.
 //!
-//! As in the real client, a try stays open when the next node is asked, and its late answer counts.
+//! As in the real client, a try stays open when the next node is asked, and its late answer counts. A try
+//! whose connection has become silent is repeated over a new one.
 
 use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, select_all};
-use lock_api::{Answer, Call, Problem};
+use lock_api::{Answer, Call, Problem, Reason};
 use lock_client::rules::{NodeUrl, Nodes, Route};
 use openraft::AsyncRuntime;
+use openraft_rt::Select2;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -20,6 +22,8 @@ use crate::site::Endpoint;
 
 /// How long a call waits for an overdue try before it asks the other nodes once more.
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);
+/// How often the client checks a connection that is silent.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// A request without a reply yet.
 struct Try<'a, T> {
@@ -94,7 +98,7 @@ impl Caller {
             tries.retain(|open| local_time() - open.sent_at < open_max);
             let is_open = tries.iter().any(|open| open.node == node);
             if !is_open {
-                let reply = self.network.call((self.me, crate::world::node_id(&node)), kind, serve.clone());
+                let reply = self.send(crate::world::node_id(&node), kind, serve.clone());
                 tries.push(Try { node: node.clone(), sent_at: local_time(), reply: Box::pin(reply) });
             }
             let replies = select_all(Vec::from_iter(tries.iter_mut().map(|open| &mut open.reply)));
@@ -120,6 +124,30 @@ impl Caller {
             SimRt::sleep(pause).await;
         }
         None
+    }
+
+    /// Makes one try.
+    async fn send<T: Send + 'static>(
+        &self,
+        node: Endpoint,
+        kind: Kind,
+        serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
+    ) -> Result<T, Problem> {
+        let (way, mut is_repeated) = ((self.me, node), false);
+        loop {
+            let flow = self.network.flow(way);
+            let silence = async {
+                while !self.network.is_forgotten(flow) {
+                    SimRt::sleep(CHECK_EVERY).await;
+                }
+                SimRt::sleep(CHECK_EVERY).await;
+            };
+            match SimRt::select2(self.network.call(way, kind, serve.clone()), silence).await {
+                Select2::First(Err(_)) if is_repeated => return Err(Reason::OutcomeUnknown.into()),
+                Select2::First(reply) => return reply,
+                Select2::Second(()) => is_repeated = true,
+            }
+        }
     }
 
     pub(crate) fn me(&self) -> Endpoint {

@@ -23,7 +23,7 @@ use openraft_rt::Select2;
 
 use super::Member;
 use super::spares::{Connection, Purpose, Spares};
-use super::stream::{AppendStream, Reply, unreachable};
+use super::stream::{AppendStream, Reply, bytes_of, unreachable};
 use crate::network::Kind;
 use crate::plan::Plant;
 use crate::runtime::SimRt;
@@ -82,7 +82,7 @@ impl Link {
             let answer = SimRt::timeout(PLANTED_VOTE_DEADLINE, self.newly_connected(call)).await;
             return answer.map_err(|_| unreachable("too late"))?;
         }
-        let connection = self.spares.take(Purpose::Call).await.ok_or_else(|| unreachable("no connection"))?;
+        let connection = self.spares.take_for_call().await.ok_or_else(|| unreachable("no connection"))?;
         call.await.inspect(|_| self.spares.keep(Purpose::Call, connection))
     }
 
@@ -149,11 +149,16 @@ impl RaftNetworkV2<C> for Link {
         rpc: AppendEntriesRequest<C>,
         _: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
+        let connection = self.append_connection().await?;
+        let Spares { network, way, .. } = &self.spares;
+        if network.is_forgotten(connection.flow) || !network.fits(*way, || bytes_of(&rpc)) {
+            SimRt::sleep(SINGLE_REQUEST_DEADLINE).await;
+            return Err(unreachable("no answer"));
+        }
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let (raft, rpc) = (member.raft(), rpc.clone());
             Box::pin(async move { raft.append_entries(rpc).await })
         };
-        let connection = self.append_connection().await?;
         let answer = self.call("append", SINGLE_REQUEST_DEADLINE, serve).await?;
         self.idle = Some(connection);
         Ok(without_lease(answer))
@@ -198,13 +203,20 @@ impl RaftNetworkV2<C> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        let fits = self.spares.network.fits(self.spares.way, || snapshot.snapshot.len());
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let (raft, snapshot) = (member.raft(), snapshot.clone());
             Box::pin(async move {
                 raft.install_full_snapshot(vote, snapshot).await.map_err(RaftError::<C>::Fatal)
             })
         };
-        let sending = self.newly_connected(self.call("snapshot", TRANSFER_DEADLINE, serve));
+        let sending = self.newly_connected(async {
+            if !fits {
+                SimRt::sleep(TRANSFER_DEADLINE).await;
+                return Err(unreachable("no answer"));
+            }
+            self.call("snapshot", TRANSFER_DEADLINE, serve).await
+        });
         match SimRt::select2(cancel, sending).await {
             Select2::First(closed) => Err(StreamingError::Closed(closed)),
             Select2::Second(Ok(response)) => Ok(response),

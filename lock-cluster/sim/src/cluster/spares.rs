@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use lock_node::ServiceRt as _;
 use lock_node::raft::Consensus;
-use lock_node::raft::pace::{CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
+use lock_node::raft::pace::{CALL_OVERDUE, CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
 use openraft::AsyncRuntime;
 use openraft_rt::Select2;
 use tokio::sync::Notify;
 
 use super::Member;
-use crate::network::{Kind, Network};
+use crate::network::{Flow, Kind, Network};
 use crate::runtime::SimRt;
 use crate::site::Endpoint;
 
@@ -28,11 +28,14 @@ pub(super) enum Purpose {
 }
 
 /// An open connection. It ends when the node at its other end crashes.
-pub(super) struct Connection(Weak<Member>);
+pub(super) struct Connection {
+    member: Weak<Member>,
+    pub(super) flow: Flow,
+}
 
 impl Connection {
     pub(super) fn member(&self) -> Option<Arc<Member>> {
-        self.0.upgrade().filter(|member| member.scope().is_alive())
+        self.member.upgrade().filter(|member| member.scope().is_alive())
     }
 }
 
@@ -79,12 +82,28 @@ impl Spares {
             }
         };
         SimRt::timeout(CONNECT_DEADLINE, handshake).await.ok()?;
-        Some(Connection(Arc::downgrade(&self.network.member(self.way.1)?)))
+        let member = Arc::downgrade(&self.network.member(self.way.1)?);
+        Some(Connection { member, flow: self.network.flow(self.way) })
+    }
+
+    /// Returns a connection that carries a call. As in a real node, a silent spare costs some time,
+    /// and then all spares are replaced.
+    pub(super) async fn take_for_call(&self) -> Option<Connection> {
+        let spare = self.take(Purpose::Call).await?;
+        if self.network.is_forgotten(spare.flow) { self.replace_silent().await } else { Some(spare) }
+    }
+
+    async fn replace_silent(&self) -> Option<Connection> {
+        SimRt::sleep(CALL_OVERDUE).await;
+        self.connect().await.inspect(|_| self.alive().clear())
     }
 
     /// Measures the round trip and replaces the spares, for as long as the node runs.
     pub(super) async fn stand_by(self, consensus: Consensus<SimRt>) {
         loop {
+            if self.alive().iter().any(|(_, spare)| self.network.is_forgotten(spare.flow)) {
+                self.replace_silent().await;
+            }
             let began = SimRt::now();
             let answers = SimRt::timeout(CONNECT_DEADLINE, self.round_trip("status")).await.is_ok();
             consensus.set_round_trip(self.way.1, answers.then(|| SimRt::since(began)));

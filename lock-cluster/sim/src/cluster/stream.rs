@@ -16,7 +16,7 @@ use openraft_rt::Select4;
 use tokio::sync::mpsc;
 
 use super::spares::Connection;
-use crate::network::{Network, Step};
+use crate::network::{Flow, Network, Step};
 use crate::runtime::{Scope, SimRt, true_ns};
 use crate::site::Endpoint;
 
@@ -68,15 +68,16 @@ where
     ) -> Self {
         let (up, uplink) = mpsc::unbounded_channel();
         let (downlink, down) = mpsc::unbounded_channel();
+        let flow = connection.flow;
         if let Some(member) = connection.member() {
-            let answers = OrderedSender::new(downlink, network.clone(), (way.1, way.0), Step::Answer);
+            let answers = OrderedSender::new(downlink, network.clone(), (way.1, way.0), flow, Step::Answer);
             drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), uplink, answers)));
         }
         Self {
             connection: Some(connection),
             idle,
             input: Some(input),
-            up: Some(OrderedSender::new(up, network.clone(), way, Step::Call)),
+            up: Some(OrderedSender::new(up, network.clone(), way, flow, Step::Call)),
             network,
             way,
             down,
@@ -132,7 +133,8 @@ where
                 self.progress_at = SimRt::now();
             }
             self.outstanding += 1;
-            if !self.up.as_mut().is_some_and(|up| up.send(request)) {
+            let fits = self.network.fits(self.way, || bytes_of(&request));
+            if !self.up.as_mut().is_some_and(|up| fits && up.send(request)) {
                 self.up = None;
             }
         }
@@ -217,6 +219,7 @@ struct OrderedSender<T> {
     to: mpsc::UnboundedSender<Due<T>>,
     network: Network,
     way: (Endpoint, Endpoint),
+    flow: Flow,
     step: Step,
     /// When the last message arrives. Later ones do not arrive before it.
     last_due: u64,
@@ -227,13 +230,17 @@ impl<T> OrderedSender<T> {
         to: mpsc::UnboundedSender<Due<T>>,
         network: Network,
         way: (Endpoint, Endpoint),
+        flow: Flow,
         step: Step,
     ) -> Self {
-        Self { to, network, way, step, last_due: 0 }
+        Self { to, network, way, flow, step, last_due: 0 }
     }
 
     /// Returns false if the message was lost; then the connection has ended.
     fn send(&mut self, message: T) -> bool {
+        if self.network.is_forgotten(self.flow) {
+            return false;
+        }
         let Some(delay) = self.network.send(self.way, "append", self.step) else {
             return false;
         };
@@ -241,6 +248,10 @@ impl<T> OrderedSender<T> {
         self.last_due = self.last_due.max(true_ns() + delay);
         self.to.send((self.last_due, message)).is_ok()
     }
+}
+
+pub(super) fn bytes_of(request: &AppendEntriesRequest<C>) -> usize {
+    postcard::to_stdvec(request).expect("plain values can be encoded").len()
 }
 
 pub(super) fn unreachable(what: &str) -> RPCError<C> {

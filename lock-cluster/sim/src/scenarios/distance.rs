@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_core::Command;
 use openraft::AsyncRuntime;
 
-use super::start_nodes_at;
+use super::{STEP, start_nodes_at};
 use crate::runtime::{Scope, SimRt, true_ns};
 use crate::site::Site;
 
@@ -20,6 +20,10 @@ pub enum Loss {
     Deaf,
     /// Its round trip to both others rises to this time.
     Far(Duration),
+    /// Its heartbeats pass, but its entries are too large.
+    LargeMessages,
+    /// A firewall forgets all connections between the nodes. The leader may stay.
+    Connections,
 }
 
 /// The result of the scenario. A time is `None` if nothing was committed.
@@ -76,6 +80,10 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 world.crash(id).await;
             }
             Loss::Deaf => world.ids().for_each(|other| world.network.cut(other, id)),
+            Loss::LargeMessages => world.ids().for_each(|other| world.network.limit_size(id, other, 20)),
+            Loss::Connections => {
+                [(1, 2), (1, 3), (2, 3)].into_iter().for_each(|(one, other)| world.network.forget(one, other))
+            }
             Loss::Far(round_trip) => {
                 world.ids().for_each(|other| world.network.set_round_trip(other, id, round_trip));
                 // Until then, the leader can still accept commands.
@@ -84,5 +92,25 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
         }
         let failover = world.next_commit().await.map(|_| world.elapsed() - lost_at);
         Distance { idle, busy: times.get(100).copied(), had_election, failover }
+    })
+}
+
+/// Kills both followers of a new leader before they answer it. Returns for how long it still names
+/// itself as the leader, which makes it ready; `None` if that does not end.
+pub fn unanswered_leader(seed: u64) -> Option<Duration> {
+    let round_trips = [(1, 2), (1, 3), (2, 3)].map(|pair| (pair, 10 * STEP)).into();
+    SimRt::with_seed(seed).block_on(async {
+        let (mut world, leader) = start_nodes_at(Site { round_trips, ..Site::default() }, seed, 3).await;
+        for follower in [1, 2, 3].into_iter().filter(|id| *id != leader.id()) {
+            world.crash(follower).await;
+        }
+        let began = world.elapsed();
+        while leader.service().status().leader.is_some() {
+            if world.elapsed() - began > Duration::from_secs(15) {
+                return None;
+            }
+            SimRt::sleep(STEP).await;
+        }
+        Some(world.elapsed() - began)
     })
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use lock_sim::scenarios::{Mishap, elections, hand_overs, keep_alives, stop_leader};
+use lock_sim::scenarios::{
+    Loss, Mishap, distance, elections, hand_overs, keep_alives, stop_leader, unanswered_leader,
+};
 
 #[test]
 fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
@@ -54,4 +56,24 @@ fn a_leader_that_stops_hands_over_also_if_any_follower_has_just_failed() {
 fn a_leader_whose_followers_do_not_answer_stops_after_a_second() {
     let stop = stop_leader(1, 3, Mishap::PauseAll);
     assert!(!stop.has_successor && stop.took < Duration::from_millis(1010), "{stop:?}");
+}
+
+#[test]
+fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
+    let ready_for = unanswered_leader(1);
+    assert!(ready_for.is_some_and(|time| time <= Duration::from_millis(2_200)), "{ready_for:?}");
+}
+
+/// A session with the default time to live survives two thirds of it without a commit.
+#[test]
+fn the_cluster_commits_again_after_large_messages_or_open_connections_are_lost() {
+    for (loss, within_ms) in [(Loss::LargeMessages, 6_000), (Loss::Connections, 3_300)] {
+        for seed in 1..=if thorough::enabled!() { 20 } else { 2 } {
+            let failover = distance(seed, [20; 3], [2; 3], loss).failover;
+            assert!(
+                failover.is_some_and(|time| time.as_millis() < within_ms),
+                "{seed}, {loss:?}: {failover:?}"
+            );
+        }
+    }
 }
