@@ -28,7 +28,7 @@ jobs:
         include:
           - stages: lint docs api
           - stages: advisories
-          - stages: test
+          - stages: test machines
           - stages: page examples compare
           - stages: compose image
           - stages: kubernetes # with kind
@@ -48,8 +48,8 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.stages }}
-      - name: Let the tests of a full disk mount a file system in their own namespace
-        if: matrix.stages == 'test'
+      - name: Let the tests make their own namespaces, for a full disk and for a network
+        if: matrix.stages == 'test machines'
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.stages }}
 
