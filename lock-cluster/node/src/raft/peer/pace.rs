@@ -21,8 +21,9 @@ pub const STALL_DEADLINE: Duration = Duration::from_secs(2);
 pub(super) const SNAPSHOT_STALL_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a member that is receiving a large message says so, with an empty frame.
 pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(500);
-/// How long a call waits for its answer before it also tries a new connection.
-pub const CALL_OVERDUE: Duration = Duration::from_secs(1);
+/// How long a call waits for its answer before it also tries a new connection. Short enough that dead
+/// spares are closed before an election ends, or the new leader would send its entries over them.
+pub const CALL_OVERDUE: Duration = Duration::from_millis(500);
 /// How often a silent connection sends an empty frame.
 pub(super) const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 /// After so much silence the receiving end closes a connection: more than two signs of life.
