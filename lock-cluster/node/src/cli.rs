@@ -170,9 +170,11 @@ impl MemberArgs {
     fn into_setup(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeSetup> {
         let own = self.members.iter().find(|member| member.id == id);
         if let Some(own) = own {
-            let listening = [(&self.peer_addr, Port::Peer), (&self.client_addr, Port::Client)];
-            let unset = listening.into_iter().filter(|(flag, _)| flag.is_none()).map(|(_, port)| port);
-            reach::check(own, &self.members, &Vec::from_iter(unset), |addr| resolve(addr).ok())?;
+            let ports =
+                [(Port::Peer, self.peer_addr.as_deref()), (Port::Client, self.client_addr.as_deref())];
+            if let Some(warning) = reach::check(own, &self.members, ports, |addr| resolve(addr).ok())? {
+                tracing::warn!("{warning}");
+            }
         }
         let client_addr = self.client_addr.clone().or_else(|| own.map(|own| own.client_addr.clone()));
         let peer_addr = self.peer_addr.clone().or_else(|| own.map(|own| own.peer_addr.clone()));
@@ -259,10 +261,10 @@ mod tests {
             "--member",
             "1=127.1:1,127.1:2",
             "--member",
-            "2=192.0.2.2:1,192.0.2.2:2",
+            "2=198.51.100.2:1,198.51.100.2:2",
         ];
         let error = testkit::parse_flags::<Program>(args).node.into_setup().unwrap_err().to_string();
-        assert!(error.ends_with("add --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
+        assert!(error.ends_with("with --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
     }
 
     #[test]

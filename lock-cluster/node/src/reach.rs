@@ -2,15 +2,16 @@
 //!
 //! A member listens at the addresses of its own entry in `--member`, unless flags say otherwise.
 //! Debian and Ubuntu resolve a machine's own name to 127.0.1.1, so a correct list can lead to a
-//! port that no other machine reaches. That is refused. An address that the operator has written out
-//! gets only a warning, because a proxy on the same machine can make it work.
+//! port that no other machine reaches. For the members' port, that can never work, and is refused.
+//! Other doubts get a warning: a proxy can make a loopback address work, clients may all be local,
+//! and a name that does not resolve yet may belong to this machine.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use crate::config::{Member, is_loopback, is_unspecified};
 
 /// One of the two ports of a member.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Port {
     Peer,
     Client,
@@ -32,75 +33,85 @@ impl Port {
     }
 }
 
-/// Checks the `ports` at which this member listens as its `own` entry says.
+/// Checks where member `own` listens. Each port comes with the value of its flag. Returns a warning, if there is a doubt.
 pub(crate) fn check(
     own: &Member,
     members: &[Member],
-    ports: &[Port],
+    ports: [(Port, Option<&str>); 2],
     resolve: impl Fn(&str) -> Option<SocketAddr>,
-) -> anyhow::Result<()> {
-    let is_remote = |found: SocketAddr| !found.ip().is_loopback() && !found.ip().is_unspecified();
+) -> anyhow::Result<Option<String>> {
     let (mut doubts, mut flags, mut is_refused) = (Vec::new(), Vec::new(), false);
-    for &port in ports {
-        let addr = port.of(own);
-        let Some(found) = resolve(addr).filter(|found| !is_remote(*found)) else { continue };
-        let mut others = members.iter().filter(|member| member.id != own.id);
-        if !others.any(|member| resolve(port.of(member)).is_some_and(is_remote)) {
+    for (port, flag) in ports {
+        let addr = flag.unwrap_or(port.of(own));
+        let is_name = !is_loopback(addr) && !is_unspecified(addr);
+        let found = resolve(addr).filter(|found| found.ip().is_loopback() || found.ip().is_unspecified());
+        let Some(found) = found.filter(|_| is_name || flag.is_none()) else { continue };
+        // For each other member: whether it is on this machine, if its name resolves.
+        let others = members.iter().filter(|member| member.id != own.id);
+        let are_here = Vec::from_iter(others.map(|member| Some(is_here(resolve(port.of(member))?.ip()))));
+        if are_here.iter().all(|is_here| *is_here == Some(true)) {
             continue;
         }
-        let is_written_out = is_loopback(addr) || is_unspecified(addr);
-        is_refused |= !is_written_out;
-        doubts.push(if is_written_out { addr.to_owned() } else { format!("{addr}, which is {found} here") });
+        is_refused |= port == Port::Peer && is_name && are_here.contains(&Some(false));
+        doubts.push(if is_name { format!("{addr} (which is {found} here)") } else { addr.to_owned() });
         flags.push(format!("{} 0.0.0.0:{}", port.flag(), found.port()));
     }
-    let (id, doubts, flags) = (own.id, doubts.join(", and "), flags.join(" "));
-    anyhow::ensure!(
-        !is_refused,
-        "member {id} would listen on loopback, where other machines cannot reach it: its entry in --member has \
-         {doubts}. To listen on all addresses of this machine, add {flags}"
+    let message = format!(
+        "other machines cannot reach member {} at {}. Its entry in --member needs the name or address by which they know \
+         this machine. To listen on all addresses, and not only on loopback, start it with {}",
+        own.id,
+        doubts.join(" and "),
+        flags.join(" ")
     );
-    if !doubts.is_empty() {
-        tracing::warn!(
-            "the entry of member {id} in --member has {doubts}, which other machines cannot use. Write the name or \
-             address of this machine there. To listen on all its addresses, add {flags}"
-        );
-    }
-    Ok(())
+    anyhow::ensure!(!is_refused, message);
+    Ok((!doubts.is_empty()).then_some(message))
+}
+
+/// Only an address of this machine can be bound. Nothing is sent.
+fn is_here(ip: IpAddr) -> bool {
+    ip.is_loopback() || ip.is_unspecified() || UdpSocket::bind((ip, 0)).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const THREE: &str = "1=m1:1,m1:2 2=m2:1,m2:2 3=unknown:1,unknown:2";
+
     /// Starts member 1 on a Debian machine named `m1`.
-    fn start(list: &str, ports: &[Port]) -> anyhow::Result<()> {
+    fn start(list: &str, peer: Option<&str>, client: Option<&str>) -> anyhow::Result<Option<String>> {
         let members: Vec<Member> = list.split(' ').map(|member| member.parse().unwrap()).collect();
-        check(&members[0], &members, ports, |addr| {
-            addr.replace("m1", "127.0.1.1").replace("m2", "10.0.0.2").parse().ok()
-        })
+        let resolve = |addr: &str| addr.replace("m1", "127.0.1.1").replace("m2", "198.51.100.2").parse().ok();
+        check(&members[0], &members, [(Port::Peer, peer), (Port::Client, client)], resolve)
     }
 
     #[test]
-    fn a_name_that_leads_to_loopback_is_refused_with_the_flags_that_are_missing() {
-        let error = |ports| start("1=m1:1,m1:2 2=m2:1,m2:2", ports).unwrap_err().to_string();
-        let both = error(&[Port::Peer, Port::Client]);
-        assert!(both.contains("m1:1, which is 127.0.1.1:1 here"), "{both}");
-        assert!(both.ends_with("add --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{both}");
-        assert!(error(&[Port::Client]).ends_with("add --client-addr 0.0.0.0:2"));
-        start("1=m1:1,m1:2 2=m2:1,m2:2", &[]).unwrap();
+    fn a_name_that_leads_the_members_port_to_loopback_is_refused_with_the_flags_to_use() {
+        for peer in [None, Some("m1:1")] {
+            let error = start(THREE, peer, None).unwrap_err().to_string();
+            assert!(error.contains("m1:1 (which is 127.0.1.1:1 here)"), "{error}");
+            assert!(error.ends_with("with --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
+        }
     }
 
     #[test]
-    fn a_list_that_can_work_is_accepted() {
-        for list in [
-            "1=m1:1,m1:2",
-            "1=m1:1,m1:2 2=m1:3,m1:4",
-            "1=m1:1,m1:2 2=not-up-yet:1,not-up-yet:2",
-            "1=10.0.0.1:1,m1:2 2=m2:1,127.0.0.1:2",
-            "1=0.0.0.0:1,0.0.0.0:2 2=m2:1,m2:2",
-            "1=127.0.0.1:1,127.0.0.1:2 2=m2:1,m2:2",
+    fn what_may_work_gets_a_warning() {
+        for (list, peer) in [
+            (THREE, Some("0.0.0.0:1")),
+            ("1=m1:1,m1:2 2=unknown:1,unknown:2", None),
+            ("1=0.0.0.0:1,0.0.0.0:2 2=m2:1,m2:2", None),
+            ("1=127.0.0.1:1,127.0.0.1:2 2=m2:1,m2:2", None),
         ] {
-            start(list, &[Port::Peer, Port::Client]).expect(list);
+            let warning = start(list, peer, None).unwrap().expect(list);
+            assert!(warning.ends_with(" --client-addr 0.0.0.0:2"), "{warning}");
+        }
+    }
+
+    #[test]
+    fn what_works_gets_none() {
+        assert_eq!(start(THREE, Some("0.0.0.0:1"), Some("127.0.0.1:2")).unwrap(), None);
+        for list in ["1=m1:1,m1:2", "1=m1:1,m1:2 2=m1:3,m1:4", "1=10.0.0.1:1,m1:2 2=m2:1,127.0.0.1:2"] {
+            assert_eq!(start(list, None, None).unwrap(), None, "{list}");
         }
     }
 }
