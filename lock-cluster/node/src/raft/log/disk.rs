@@ -13,8 +13,10 @@
 //! A damaged *length* would look like a record that ends with the file, and everything behind it would be cut off. So each
 //! value has its length twice, the second time inverted.
 //!
-//! The directory has a lock file, so that a second process cannot use it.
+//! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty
+//! file, which a tool that cleans up may delete.
 
+use std::fs::{File, TryLockError};
 use std::io;
 use std::ops::Range;
 use std::os::fd::IntoRawFd as _;
@@ -48,11 +50,39 @@ pub struct DiskLog {
     flushes: GroupFlush,
     log: Arc<Mutex<RaftLog<DiskTypes>>>,
     pub(crate) watch: DiskWatch,
+    /// Last, so that it is dropped after the log.
+    _lock: DirLock,
+}
+
+struct DirLock(File);
+
+impl DirLock {
+    fn take(dir: &Path) -> io::Result<Self> {
+        std::fs::create_dir_all(dir)?;
+        let open = File::open(dir)?;
+        if let Err(TryLockError::WouldBlock) = open.try_lock() {
+            let why = format!(
+                "the log in {} is already locked by another process; stop that one first",
+                dir.display()
+            );
+            return Err(io::Error::new(io::ErrorKind::WouldBlock, why));
+        }
+        // After another error, only the crate's lock holds. NFS cannot lock a directory.
+        Ok(Self(open))
+    }
+}
+
+impl Drop for DirLock {
+    fn drop(&mut self) {
+        // A child process that is just starting shares the file, and would keep the lock.
+        let _ = self.0.unlock();
+    }
 }
 
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
+        let _lock = DirLock::take(dir)?;
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
         let watch = DiskWatch::default();
         let (shared, watching) = (log.clone(), watch.clone());
@@ -65,7 +95,7 @@ impl DiskLog {
                 tracing::error!(%error, "the log cannot be written");
             }
         }))?;
-        Ok(Self { flushes, log, watch })
+        Ok(Self { flushes, log, watch, _lock })
     }
 
     pub(crate) fn files(&self) -> LogFiles {

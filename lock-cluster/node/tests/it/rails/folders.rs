@@ -33,7 +33,7 @@ impl Fleet {
         copy(from, &self.dir(at));
     }
 
-    async fn status(&self, at: usize) -> lock_api::ClusterStatus {
+    pub(super) async fn status(&self, at: usize) -> lock_api::ClusterStatus {
         ClusterClient::new(self.client_config(None)).unwrap().status_of(&self.url(at)).await.unwrap()
     }
 
@@ -201,6 +201,10 @@ async fn a_member_continues_when_files_without_data_come_and_go() {
         assert!(stops.await.is_none(), "{}", fleet.log(0));
         fleet.grants().await;
     }
+    let mut second = Fleet::of(1);
+    std::os::unix::fs::symlink(&dir, second.dir(0)).unwrap();
+    second.start(0, &[]);
+    second.fails_with(0, &["already locked by another process"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
