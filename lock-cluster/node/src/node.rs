@@ -128,7 +128,10 @@ impl Node {
         let consensus = consensus.await?.with_addresses(book).with_silence(move || contact.silence());
         // From now on `peers` knows the disks that the log records.
         peers.read_log(consensus.raft().metrics());
-        network.note_move(&consensus.logged_members());
+        if let Err(error) = network.note_move(consensus.logged_members()) {
+            consensus.shutdown().await;
+            return Err(error);
+        }
         if let Some(cluster) = consensus.cluster() {
             // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another cluster's.
             identity.join(cluster).with_context(in_dir)?;

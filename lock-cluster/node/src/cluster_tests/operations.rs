@@ -274,6 +274,54 @@ async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_ones() {
+    let mut live = Site { cluster: Cluster::start(3).await, token: 0 };
+    live.grant().await;
+    live.stop().await;
+    let old = live.cluster.members.clone();
+    live.move_all();
+    live.start().await;
+    let new = Vec::from_iter(live.cluster.members.iter().map(|member| member.peer_addr.clone()));
+    eventually(SOON, "the new addresses in each log", async || {
+        let has_new = |node: &Node| node.consensus.logged_members().values().map(|it| &it.peer_addr).eq(&new);
+        live.cluster.running().all(|(_, node)| has_new(node)).then_some(())
+    })
+    .await;
+    live.stop().await;
+
+    let mut trial = live.copy();
+    trial.cluster.members = old;
+    trial.start().await;
+    trial.grant().await;
+    live.start().await;
+    live.grant().await;
+    trial.grant().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.in_step().await;
+    cluster.stop(2).await;
+    let copy = copy_of(&cluster.dirs[2]);
+    cluster.launch(2).await;
+    let has_called = |node: &Node| (node.consensus.round_trips().len() == 2).then_some(());
+    eventually(SOON, "the original's calls", async || has_called(cluster.node(2))).await;
+
+    let mut members = cluster.members.clone();
+    members[2] = on_free_ports(3);
+    let config = NodeConfig::member(3, &members, copy.path()).unwrap();
+    let copy = start_node(NodeConfig { peer_secret: cluster.secret.clone(), ..config }).await.unwrap();
+    eventually(SOON, "the copy's calls", async || {
+        has_called(&copy).or(copy.failed().now_or_never().map(drop))
+    })
+    .await;
+    for at in [0, 1] {
+        assert_eq!(cluster.service(at).status().members[2].client_url, cluster.members[2].client_url());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sample_of_generated_operations_stops_no_member_and_lowers_no_token() {
     operate_with(testkit::sample(SEEDS, if thorough::enabled!() { 12 } else { 2 })).await;
 }

@@ -85,18 +85,27 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// On a leader: records the disks of members that have none in the log and have shown one.
     pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
-        if unrecorded(&self.raft.metrics().borrow_watched(), shown).is_empty() {
+        self.record(|id, node| {
+            let disk = Some(*shown.get(&id)?);
+            node.disk.is_none().then(|| PeerNode { disk, ..node.clone() })
+        })
+        .await;
+    }
+
+    /// On a leader: replaces the records of the members for which `renew` returns a new one.
+    pub(crate) async fn record(&self, renew: impl Fn(u64, &PeerNode) -> Option<PeerNode> + Sync) {
+        let renewed = |metrics: &RaftMetrics<Cfg<R>>| {
+            let nodes =
+                metrics.membership_config.nodes().filter_map(|(id, node)| Some((*id, renew(*id, node)?)));
+            Some(BTreeMap::from_iter(nodes)).filter(|nodes| !nodes.is_empty())
+        };
+        if renewed(&self.raft.metrics().borrow_watched()).is_none() {
             return;
         }
-        let recorded = self
-            .change(|view| {
-                // Computed again: naming a member that was removed meanwhile would add it again.
-                let unrecorded = unrecorded(&view.metrics, shown);
-                Ok((!unrecorded.is_empty()).then_some(ChangeMembers::SetNodes(unrecorded)))
-            })
-            .await;
-        if let Err(error) = recorded {
-            tracing::debug!(%error, "the disks of new members are not recorded yet");
+        // Computed again: naming a member that was removed meanwhile would add it again.
+        if let Err(error) = self.change(|view| Ok(renewed(&view.metrics).map(ChangeMembers::SetNodes))).await
+        {
+            tracing::debug!(%error, "the disks or addresses of members are not recorded yet");
         }
     }
 }
@@ -104,18 +113,4 @@ impl<R: ServiceRt> Consensus<R> {
 /// The cluster that a log belongs to.
 pub(super) fn cluster_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Option<ClusterId> {
     metrics.membership_config.membership().nodes().find_map(|(_, node)| node.cluster)
-}
-
-/// The members without a disk in the log, with the disk that they have shown.
-fn unrecorded<R: ServiceRt>(
-    metrics: &RaftMetrics<Cfg<R>>,
-    shown: &BTreeMap<u64, DiskId>,
-) -> BTreeMap<u64, PeerNode> {
-    let nodes = metrics.membership_config.membership().nodes();
-    let unrecorded = nodes.filter(|(_, node)| node.disk.is_none());
-    let with_disk = unrecorded.filter_map(|(id, node)| {
-        let disk = Some(*shown.get(id)?);
-        Some((*id, PeerNode { disk, ..node.clone() }))
-    });
-    with_disk.collect()
 }

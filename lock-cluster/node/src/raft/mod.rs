@@ -13,7 +13,7 @@
 //! | the times of heartbeats and elections | `timers`, and `health` for a leader that must give way |
 //!
 //! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change the members.
-//! `members` and `identity` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
+//! `members`, `moved` and `identity` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
 //! `hand_over` finds a successor for a leader that stops.
 
 mod addresses;
@@ -30,6 +30,7 @@ mod joining_tests;
 pub mod log;
 mod members;
 mod membership;
+mod moved;
 pub(crate) mod peer;
 mod promotion;
 mod settings;

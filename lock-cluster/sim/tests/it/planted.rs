@@ -3,7 +3,7 @@
 use lock_sim::{Plan, Plant, run};
 
 /// Few seeds lose an acknowledged write. This one does, so trying it first saves minutes.
-const LOSES_A_WRITE: u64 = 87;
+const LOSES_A_WRITE: u64 = 192;
 
 /// Asserts that `check` finds the bug in one of the seeds up to `seed_max`.
 fn assert_found(plant: Plant, check: &str, seed_max: u64) {

@@ -67,6 +67,7 @@ impl Founding {
                 let mut disks = self.peers.disks();
                 let me = self.network.identity.peer_id();
                 disks.insert(me.member, me.disk);
+                self.consensus.record(|id, node| self.network.after_move(id, node)).await;
                 self.consensus.record_disks(&disks).await;
             } else if !has_asked || self.peers.silence() > self.network.timing.scale(SILENCE) {
                 has_asked = true;

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::super::identity::Identity;
 use super::super::ids::DiskId;
+use super::super::moved::Moved;
 use super::super::types::PeerNode;
 use super::channel::{Channel, Key};
 use super::failure::silent_for;
@@ -40,8 +41,8 @@ pub(crate) struct PeerNetwork {
     /// The members from this node's configuration.
     configured: Arc<BTreeMap<u64, PeerNode>>,
     addresses: Addresses,
-    /// The members at the start, if all of them have other addresses than the log records.
-    moved: Arc<OnceLock<BTreeMap<u64, PeerNode>>>,
+    /// Set when the log was read, which needs the network first.
+    moved: Arc<OnceLock<Moved>>,
     spares: Arc<Mutex<Vec<Connection>>>,
     spare_added: Arc<Notify>,
 }
@@ -73,26 +74,26 @@ impl PeerNetwork {
         Self { addresses, timing, ..self }
     }
 
-    /// Stops calling the members at their addresses in the log, if the configuration has none of these.
+    /// Stops calling the members at their addresses in the log, if all of them have moved.
     ///
-    /// The cluster has then moved, or it is a copy of one that still runs at those addresses. A copy
-    /// has the same ids as its original, so the two would mix their logs.
-    pub(crate) fn note_move(&self, logged: &BTreeMap<u64, PeerNode>) {
-        let stays = |(id, node): (&u64, &PeerNode)| {
-            self.configured.get(id).is_some_and(|configured| configured.peer_addr == node.peer_addr)
-        };
-        if !logged.iter().any(stays) {
-            // There is one start, so there is no second call.
-            let _ = self.moved.set(logged.clone());
+    /// # Errors
+    /// Those of [`Moved::of`].
+    pub(crate) fn note_move(&self, logged: BTreeMap<u64, PeerNode>) -> anyhow::Result<()> {
+        if self.addresses == Addresses::Logged {
+            let moved = Moved::of(self.identity.peer_id().member, logged, &self.configured)?;
+            self.moved.get_or_init(|| moved);
         }
+        Ok(())
+    }
+
+    /// See [`Moved::renew`].
+    pub(super) fn after_move(&self, id: u64, logged: &PeerNode) -> Option<PeerNode> {
+        self.moved.get()?.renew(id, logged)
     }
 
     pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
-        let mut node = node.clone();
-        // With another disk, it was added since the start, and the log has its present address.
-        let has_moved =
-            self.moved.get().and_then(|moved| moved.get(&id)).is_some_and(|it| it.disk == node.disk);
-        if (self.addresses == Addresses::Configured || has_moved || is_unspecified(&node.peer_addr))
+        let mut node = self.after_move(id, node).unwrap_or_else(|| node.clone());
+        if (self.addresses == Addresses::Configured || is_unspecified(&node.peer_addr))
             && let Some(configured) = self.configured.get(&id)
         {
             node.peer_addr.clone_from(&configured.peer_addr);

@@ -7,13 +7,16 @@ use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest, VoteResponse};
 use tempfile::TempDir;
 use testkit::eventually;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::hello::Purpose;
+use super::channel::Channel;
+use super::hello::{Hello, Purpose};
 use super::messages::{Answer, C, Call};
 use super::network::Peer;
+use super::older_copy::{Progress, Seen};
+use super::peers::Notes;
 use super::test_support::{accept, identity, network, with_commit_of_term};
 use super::{Key, PeerNetwork, Peers, stand_by};
 use crate::raft::types::{PeerNode, Vote};
@@ -102,6 +105,23 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
         answer = link.vote(VoteRequest::new(vote, None), RPCOption::new(SOON)) => assert_eq!(answer.unwrap().vote, vote),
         () = answering => {}
     }
+}
+
+#[tokio::test]
+async fn a_caller_that_has_seen_newer_data_ends_its_own_connection_and_nothing_else() {
+    let dirs = dirs();
+    let (node, peer) = second_member(&dirs).await;
+    let disk = peer.ask_status(None).await.unwrap().disk;
+    let stream = TcpStream::connect(&peer.node.peer_addr).await.unwrap();
+    let mut channel = Channel::open(stream, &Key::new(None), &peer.network.faults).await.unwrap();
+    let hello =
+        Hello { from: peer.network.identity.peer_id(), to: 2, purpose: Purpose::Call, membership: None };
+    let seen = Some(Seen { disk, progress: Progress { term: 9, last: None } });
+    let notes = Notes { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
+    channel.sender.send(&(hello, Some(notes))).await.unwrap();
+    assert!(channel.receiver.expect().await.is_err(), "there is no welcome");
+    peer.open(Purpose::Call).await.expect("the member has not stopped");
+    node.shutdown().await;
 }
 
 #[tokio::test]

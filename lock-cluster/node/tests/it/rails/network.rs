@@ -56,9 +56,9 @@ async fn a_follower_catches_up_although_one_request_takes_longer_than_an_answer_
     }
     proxies[away].0.slow_down();
     fleet.start(away, &proxies[away].1);
-    let cluster = ClusterClient::new(fleet.client_config(None)).unwrap();
-    eventually(SOON, "the follower to have all locks", async || {
-        (cluster.status_of(&fleet.url(away)).await.ok()?.locks == 15 * 16).then_some(())
+    eventually(SOON, "the leader to know that the follower has all entries", async || {
+        let status = fleet.status(fleet.leader().await).await;
+        (status.replication.len() == 2 && status.replication.iter().all(|it| it.lag == 0)).then_some(())
     })
     .await;
 }
