@@ -1,6 +1,6 @@
 //! Checks at the start that the other members can reach this one where it will listen.
 //!
-//! A member listens at the addresses of its own entry in `--member`, unless flags say otherwise.
+//! A member listens at the addresses of its entry in `--member`, unless flags say otherwise.
 //! Debian and Ubuntu resolve a machine's own name to 127.0.1.1, so a correct list can lead to a
 //! port that no other machine reaches. For the members' port, that can never work, and is refused.
 //! Other doubts get a warning: a proxy can make a loopback address work, clients may all be local,
