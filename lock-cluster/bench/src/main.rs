@@ -89,8 +89,10 @@ async fn main() -> anyhow::Result<()> {
     rlimit::increase_nofile_limit(u64::MAX).context("raising the limit of open files")?;
     // Whichever ends first, the other is dropped: that kills the servers and deletes their data.
     tokio::select! {
-        done = run(&args) => done,
+        // The signal is watched before the first server starts. Otherwise it could leave them running.
+        biased;
         _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
+        done = run(&args) => done,
     }
 }
 
