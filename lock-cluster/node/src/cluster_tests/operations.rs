@@ -7,6 +7,7 @@
 use std::fs;
 use std::path::Path;
 
+use clap::ValueEnum;
 use futures::{FutureExt as _, StreamExt as _};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -17,15 +18,15 @@ use super::*;
 const STEPS: usize = 8;
 const SEEDS: std::ops::Range<u64> = 0..200;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Step {
     RestartOne,
     RestartAll,
     Copy,
-    /// Runs the backup at other ports. The originals run, too, or are started while it runs.
-    TryCopy {
-        stops_originals: bool,
-    },
+    /// Runs the backup at other ports, and starts the originals while it runs.
+    TryCopyFirst,
+    /// Runs the backup at other ports, while the originals run.
+    TryCopy,
     RestoreAll,
     /// A mistake, which is refused and then undone.
     RestoreOne,
@@ -36,25 +37,6 @@ enum Step {
     MoveAll,
     RemoveEmptyFolders,
 }
-
-const ALL_STEPS: [Step; 12] = {
-    use Step::*;
-    let tries = (TryCopy { stops_originals: true }, TryCopy { stops_originals: false });
-    [
-        RestartOne,
-        RestartAll,
-        Copy,
-        tries.0,
-        tries.1,
-        RestoreAll,
-        RestoreOne,
-        Add,
-        Remove,
-        MoveOne,
-        MoveAll,
-        RemoveEmptyFolders,
-    ]
-};
 
 /// A cluster, and the last token that it has granted.
 struct Site {
@@ -107,11 +89,10 @@ impl Site {
             leader.propose(Command::OpenSession { session_id, ttl, label: label.clone() }).await.ok()?;
             let answer =
                 leader.acquire(session_id, AcquireId::new(1), name.clone(), WaitMs::ZERO).await.ok()?;
-            let (index, began) = (leader.status().applied_index, tokio::time::Instant::now());
-            while leader.status().replication.iter().any(|follower| follower.matched_index < index) {
-                (began.elapsed() < Duration::from_secs(1)).then_some(())?;
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
+            let index = leader.status().applied_index;
+            let all_have_it = || leader.status().replication.iter().all(|it| it.matched_index >= index);
+            // Then it asks again which member leads.
+            testkit::found_within(Duration::from_secs(1), async || all_have_it().then_some(())).await?;
             Some(token(&answer))
         });
         let granted = granted.await;
@@ -141,8 +122,8 @@ impl Operator {
                 live.stop().await;
                 *backup = live.copy();
             }
-            Step::TryCopy { stops_originals } => {
-                if stops_originals {
+            Step::TryCopyFirst | Step::TryCopy => {
+                if step == Step::TryCopyFirst {
                     live.stop().await;
                 }
                 let mut trial = backup.copy();
@@ -259,7 +240,7 @@ async fn operate(seed: u64, steps: Vec<Step>) {
 async fn operate_with(seeds: impl IntoIterator<Item = u64>) {
     let run = async |seed: u64| {
         let mut rng = StdRng::seed_from_u64(!seed);
-        let steps = Vec::from_iter((0..STEPS).map(|_| *ALL_STEPS.choose(&mut rng).unwrap()));
+        let steps = Vec::from_iter((0..STEPS).map(|_| *Step::value_variants().choose(&mut rng).unwrap()));
         let ended = std::panic::AssertUnwindSafe(operate(seed, steps.clone())).catch_unwind().await;
         ended.err().map(|_| format!("seed {seed}: {steps:?}"))
     };
@@ -270,7 +251,7 @@ async fn operate_with(seeds: impl IntoIterator<Item = u64>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
-    operate(0, vec![Step::TryCopy { stops_originals: true }, Step::RestartAll]).await;
+    operate(0, vec![Step::TryCopyFirst, Step::RestartAll]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

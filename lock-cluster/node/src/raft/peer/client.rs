@@ -151,32 +151,41 @@ impl Peer {
         self.pass_faults().await?;
         let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
         self.network.peers.note_disk(self.id, connection.disk);
-        let Channel { mut sender, mut receiver } = connection.channel;
+        let mut channel = connection.channel;
         let Snapshot { meta, snapshot: state } = snapshot;
         tracing::info!(peer.id = self.id, bytes = state.len(), "sending a snapshot to a member");
-        sender.put(&SnapshotHeader {
+        channel.sender.put(&SnapshotHeader {
             vote,
             last: meta.last_log_id,
             membership: meta.last_membership,
             state_bytes: state.len() as u64,
         })?;
-        // The member sends signs of life for as long as parts arrive. A write says less: it can
-        // wait for a long time while the network carries what the system has already accepted.
-        let mut chunks = state.chunks(CHUNK_BYTES);
-        loop {
-            if sender.waiting() == 0
-                && let Some(chunk) = chunks.next()
-            {
-                sender.put_raw(chunk)?;
-            }
-            tokio::select! {
-                frame = receiver.expect() => match frame? {
-                    sign_of_life if sign_of_life.is_empty() => {}
-                    answer => return decode(&answer),
-                },
-                wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
-                () = sleep(stall) => return Err(late("sending a snapshot")),
-            }
+        send_state(channel, &state, stall).await
+    }
+}
+
+/// Sends the state of a snapshot, and waits for the answer. Fails after `stall` without progress.
+pub(super) async fn send_state(
+    Channel { mut sender, mut receiver }: Channel,
+    state: &[u8],
+    stall: Duration,
+) -> io::Result<SnapshotAnswer> {
+    // The member sends signs of life for as long as parts arrive. A write says less: it can
+    // wait for a long time while the network carries what the system has already accepted.
+    let mut chunks = state.chunks(CHUNK_BYTES);
+    loop {
+        if sender.waiting() == 0
+            && let Some(chunk) = chunks.next()
+        {
+            sender.put_raw(chunk)?;
+        }
+        tokio::select! {
+            frame = receiver.expect() => match frame? {
+                sign_of_life if sign_of_life.is_empty() => {}
+                answer => return decode(&answer),
+            },
+            wrote = sender.write_some(), if sender.waiting() > 0 => wrote?,
+            () = sleep(stall) => return Err(late("sending a snapshot")),
         }
     }
 }

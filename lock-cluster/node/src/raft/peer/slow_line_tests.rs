@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use openraft::raft::StreamAppendResult;
 use tokio::net::TcpListener;
@@ -10,11 +9,12 @@ use tokio::time::{sleep, timeout};
 
 use super::super::timers::HEARTBEAT;
 use super::channel::Channel;
-use super::messages::{C, CHUNK_BYTES, SnapshotAnswer, SnapshotHeader};
+use super::client::send_state;
+use super::messages::{C, CHUNK_BYTES, SnapshotAnswer};
 use super::pace::STALL_DEADLINE;
 use super::server::{receive_state, with_signs_of_life};
 use super::test_support::{accept, identity, network, pair, request};
-use crate::raft::types::{Membership, Meta, PeerNode, Snapshot, Vote};
+use crate::raft::types::{PeerNode, Vote};
 
 /// How long the slow line delays a handshake. Less than connecting may take.
 const DELAY: Duration = HEARTBEAT.saturating_mul(3);
@@ -53,8 +53,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
     answering.abort();
 }
 
-/// More than the buffers of a socket take, so the sender cannot write while the member does not read.
-static STATE: [u8; 200 * CHUNK_BYTES + 1] = [0; _];
+const STATE: &[u8] = &[7; 3 * CHUNK_BYTES + 1];
 
 #[tokio::test(start_paused = true)]
 async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
@@ -76,31 +75,22 @@ async fn a_part_of_a_snapshot_may_take_long_as_long_as_its_bytes_arrive() {
     }
 }
 
-#[tokio::test]
-async fn a_snapshot_may_take_long_as_long_as_the_member_works() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let node = PeerNode { peer_addr: listener.local_addr().unwrap().to_string(), ..PeerNode::default() };
-    let dirs = [1, 2].map(|_| tempfile::tempdir().unwrap());
-    let second = identity(dirs[1].path(), 2);
-    let receiving = tokio::spawn(async move {
-        let Channel { mut sender, mut receiver } = accept(&listener, &second, Duration::ZERO).await.unwrap();
-        let answer = with_signs_of_life(&mut sender, async {
-            let header: SnapshotHeader = receiver.receive().await?;
-            sleep(STALL_DEADLINE * 3 / 2).await;
-            assert!(receive_state(&mut receiver, header.state_bytes, STALL_DEADLINE).await? == STATE[..]);
-            sleep(STALL_DEADLINE * 3 / 2).await;
-            Ok(SnapshotAnswer::Done(header.vote))
-        });
-        let answer = answer.await.unwrap();
-        sender.send(&answer).await.unwrap();
-    });
-    let snapshot = Snapshot {
-        meta: Meta { last_log_id: None, last_membership: Membership::default() },
-        snapshot: Bytes::from_static(&STATE),
-    };
-    let vote = Vote::new_committed(1, 1);
-    let mut link = network(dirs[0].path()).new_client(2, &node).await;
-    let sent = link.full_snapshot(vote, snapshot, std::future::pending(), RPCOption::new(HEARTBEAT)).await;
-    assert_eq!(sent.unwrap().vote, vote);
-    receiving.await.unwrap();
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_may_take_long_as_long_as_the_member_says_that_it_works() {
+    for says_so in [true, false] {
+        let (near, Channel { mut sender, mut receiver }) = pair(1 << 10).await;
+        let working = async {
+            // First the sender cannot write, and then it waits for the answer.
+            sleep(3 * STALL_DEADLINE).await;
+            assert!(receive_state(&mut receiver, STATE.len() as u64, STALL_DEADLINE).await? == STATE);
+            sleep(3 * STALL_DEADLINE).await;
+            Ok(SnapshotAnswer::Done(Vote::new_committed(1, 1)))
+        };
+        let answering = async {
+            let answer = if says_so { with_signs_of_life(&mut sender, working).await } else { working.await };
+            sender.send(&answer?).await
+        };
+        let (sent, _) = tokio::join!(send_state(near, STATE, STALL_DEADLINE), answering);
+        assert_eq!(matches!(sent, Ok(SnapshotAnswer::Done(_))), says_so);
+    }
 }
