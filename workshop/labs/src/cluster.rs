@@ -17,6 +17,11 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is lost.
 pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
+    // The learner's browser cannot reach the page of a shop in the workshop's container.
+    let has_page = !exercises::plan::is_in_compose();
+    if has_page {
+        bench.pager.pause_after_wait(START_SALE).await?;
+    }
     let old = leader(bench).await?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
     let mut rows = vec![vec![bench.say(BUYER), bench.say(ANSWER), bench.say(TIME)]];
@@ -36,13 +41,12 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     bench.table(&rows).await?;
     // The front door looks at the members twice a second.
     let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
-    // The learner's browser cannot reach the page of a shop in the workshop's container.
-    if exercises::plan::is_in_compose() {
-        reconnect_with_tables(bench, old).await?;
-    } else {
+    if has_page {
         bench.pager.pause(BEFORE_RECONNECTING).await?;
         bench.reconnect().await?;
         bench.pager.pause(AFTER_RECONNECTING).await?;
+    } else {
+        reconnect_with_tables(bench, old).await?;
     }
     Ok((is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2))
 }

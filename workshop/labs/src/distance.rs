@@ -2,11 +2,12 @@
 //!
 //! A fault delays the messages between the members, and nothing else. The same buyers come at three distances,
 //! with the locks and without them. The sale without locks is the control: if it is slower, too, then the
-//! computer is busy, and the lab names no answer.
+//! computer is busy, and the lab names no answer. The control also shows the noise in the sales per second.
 
 use std::time::{Duration, Instant};
 
 use buyers::{Answer, Plan, Shop};
+use exercises::{Lang, tr};
 use futures::future::join_all;
 use ticketing_types::Strategy;
 
@@ -30,19 +31,25 @@ const ONE_BY_ONE: u32 = 3;
 const AT_ONCE: u32 = 30;
 /// The first pass opens connections, which would make the nearest members look slow.
 const PASSES_MIN: u32 = 2;
+/// The least factor by which two measurements of the same sale are assumed to differ.
+const NOISE_MIN: f64 = 1.2;
 /// The number of the guess "one round trip for each lock".
 const ONE_FOR_EACH_LOCK: usize = 3;
 
 words! {
     TITLE: "Second half: what does distance cost?", "Segunda parte: ¿cuánto cuesta la distancia?";
-    METHOD: "The lab delays the messages between the members. It times single purchases, and then 30 buyers of one event at once. It repeats this, and keeps the best figures. `raft` takes the three locks, and `atomic` takes none. Measuring …",
-        "El laboratorio retrasa los mensajes entre los miembros. Mide compras sueltas, y después 30 compradores de un evento a la vez. Lo repite y guarda las mejores cifras. `raft` toma los tres bloqueos, y `atomic` ninguno. Midiendo …";
+    METHOD: "The lab delays the messages between the members. `raft` is a purchase with the three locks, and `atomic` is one with none. The lab times single purchases. Then 30 buyers come at once, which gives the sales per second. It keeps the best of several tries. Measuring …",
+        "El laboratorio retrasa los mensajes entre los miembros. `raft` es una compra con los tres bloqueos, y `atomic` una sin ninguno. Mide compras sueltas. Después llegan 30 compradores a la vez, lo que da las ventas por segundo. Guarda el mejor de varios intentos. Midiendo …";
     NODES_IN: "members in", "miembros en";
     PURCHASE: "purchase", "compra";
     SALES_PER_S: "sales/s", "ventas/s";
     BUILDING: "one building", "un edificio";
     REGION: "one region", "una región";
     CONTINENTS: "two continents", "dos continentes";
+    SALES_FALL: "The sales of `raft` fall by much more, because each buyer waits for the round trips, and for the buyers ahead.",
+        "Las ventas de `raft` bajan mucho más, porque cada comprador espera las idas y vueltas, y a los que van delante.";
+    TOO_NOISY: "The sales of `raft` do not fall by clearly more, so this run does not show whether distance lowers them.",
+        "Las ventas de `raft` no bajan claramente más, así que esta ejecución no muestra si la distancia las reduce.";
     LEFT_OUT: "Left out: the second half, because this shop cannot delay the messages inside its lock cluster. Run the lab without --target to see it.",
         "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes dentro de su clúster. Para verla, ejecuta el laboratorio sin --target.";
 }
@@ -76,6 +83,9 @@ pub(crate) async fn far_nodes(bench: &Bench) -> anyhow::Result<Effect> {
     let rows = findings.table.get_or_init(|| rows(bench, &speeds));
     bench.show_with(&findings, &title, &page, Part::Result(right)).await?;
     bench.table(rows).await?;
+    if let Some(text) = about_sales(&speeds, bench.lang) {
+        bench.pager.print(&paragraph(&text)).await?;
+    }
     guess::explain(bench, &page, guess, right).await?;
     Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
 }
@@ -138,7 +148,7 @@ async fn sale(bench: &Bench, strategy: Strategy, seats: u32) -> anyhow::Result<P
 }
 
 /// Whether all figures are known, and distance has added about three round trips with the locks and none
-/// without. The sales per second must have fallen, too, because the explanation says so.
+/// without.
 fn shows_effect(speeds: &Speeds) -> bool {
     let [near, _, far] = speeds;
     let added_round_trips = |column: usize| {
@@ -148,8 +158,25 @@ fn shows_effect(speeds: &Speeds) -> bool {
     // The limits are halfway to the neighbouring guesses, which are 1 and 6 round trips.
     added_round_trips(0).is_some_and(|with_locks| (2.0..4.5).contains(&with_locks))
         && added_round_trips(1).is_some_and(|control| control.abs() < 0.5)
-        && far[0].sales_per_s < near[0].sales_per_s
         && speeds.iter().flatten().all(|speed| speed.purchase.is_some() && speed.sales_per_s.is_some())
+}
+
+/// Says how much noise the control shows, and whether the sales with locks have fallen by clearly more.
+/// Returns `None` if a figure is unknown.
+fn about_sales(speeds: &Speeds, lang: Lang) -> Option<String> {
+    let [near, region, far] = speeds.map(|row| row.map(|speed| speed.sales_per_s));
+    let mut control = [near[1]?, region[1]?, far[1]?];
+    control.sort_by(f64::total_cmp);
+    let [least, _, most] = control;
+    // Three figures can agree by chance. So assume some noise in any case, and allow for it at both ends.
+    let noise = (most / least).max(NOISE_MIN);
+    let verdict = if near[0]? / noise > far[0]? * noise { SALES_FALL } else { TOO_NOISY }[lang as usize];
+    Some(tr!(
+        lang,
+        "Distance does not affect `atomic`, so its differences are noise: {least:.0} to {most:.0} sales/s. {verdict}",
+        "La distancia no afecta a `atomic`, así que sus diferencias son ruido: de {least:.0} a {most:.0} \
+         ventas/s. {verdict}"
+    ))
 }
 
 fn rows(bench: &Bench, speeds: &Speeds) -> Vec<Vec<String>> {
@@ -190,17 +217,36 @@ mod tests {
     }
 
     #[test]
-    fn there_is_no_answer_if_a_buyer_got_no_ticket_or_the_sales_have_not_fallen() {
-        for sales_per_s in [None, Some(100.0)] {
-            let mut speeds = speeds([285, 33]);
-            speeds[2][0].sales_per_s = sales_per_s;
-            assert!(!shows_effect(&speeds));
+    fn there_is_no_answer_if_a_buyer_got_no_ticket() {
+        let mut speeds = speeds([285, 33]);
+        speeds[2][0].sales_per_s = None;
+        assert!(!shows_effect(&speeds) && about_sales(&speeds, Lang::En).is_none());
+    }
+
+    /// Takes the sales per second at the three distances, with the locks and without.
+    fn said_about(raft: [f64; 3], control: [f64; 3]) -> String {
+        let speed = |sales| Speed { purchase: None, sales_per_s: Some(sales) };
+        about_sales(&[0, 1, 2].map(|row| [raft[row], control[row]].map(speed)), Lang::En).unwrap()
+    }
+
+    #[test]
+    fn a_fall_of_the_sales_counts_only_if_it_is_much_larger_than_the_noise() {
+        let said = said_about([110.0, 83.0, 47.0], [359.0, 227.0, 396.0]);
+        assert!(said.contains("227 to 396") && said.ends_with(TOO_NOISY[0]), "{said}");
+        // Each of the six figures is too low, right or too high, in all combinations.
+        for case in 0..3_usize.pow(6) {
+            let noisy = |at: u32, sales: f64| sales * [0.85, 1.0, 1.15][case / 3_usize.pow(at) % 3];
+            let control = [0, 1, 2].map(|at| noisy(at, 200.0));
+            for (far, verdict) in [(100.0, TOO_NOISY), (35.0, SALES_FALL)] {
+                let said = said_about([noisy(3, 100.0), noisy(4, 100.0), noisy(5, far)], control);
+                assert!(said.ends_with(verdict[0]), "case {case}: {said}");
+            }
         }
     }
 
     #[test]
     fn both_pages_have_the_second_question_within_the_limits_of_a_poll() {
-        for lang in [exercises::Lang::En, exercises::Lang::Es] {
+        for lang in [Lang::En, Lang::Es] {
             let page = Page::second_half(3, lang);
             assert!(page.question.ends_with('?') && page.question.len() <= 500, "{}", page.question);
             assert!(page.guesses.len() == 4 && page.guesses[ONE_FOR_EACH_LOCK - 1].contains("240 ms"));

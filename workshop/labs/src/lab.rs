@@ -35,10 +35,10 @@ pub(crate) async fn run(
     let lab = async {
         if plan::is_in_compose() {
             // `docker compose run` publishes no port, so a link would lead nowhere.
-        } else if !args.is_in_workshop {
-            outln!("{} {}", bench.say(words::WATCH), bench.link().await);
-        } else if shows_log {
-            bench.pager.note(&format!("{}\n  {}", bench.say(words::WATCH_LOG), bench.link().await));
+        } else if shows_log || !args.is_in_workshop {
+            // In its own line, the link fits into 80 columns.
+            let invitation = bench.say(if shows_log { words::WATCH_LOG } else { words::WATCH });
+            bench.pager.note(&format!("{invitation}\n  {}", bench.link().await));
         }
         bench.show(&title, &page, Part::Question).await?;
         let guess = if guess.is_none() { ask(&bench, &page).await? } else { guess };

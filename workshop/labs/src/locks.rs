@@ -55,6 +55,7 @@ pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> 
             row(LOCK_ALL, all, EVENTS),
         ])
         .await?;
+    bench.pager.print(&paragraph(&bench.say(FOUR_EVENTS))).await?;
     let counts = (one_by_one.0, together.0, each.0, all.0);
     Ok((counts == (0, 2, EVENTS as usize, EVENTS as usize) && all.1 > each.1).then_some(3))
 }

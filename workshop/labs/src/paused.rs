@@ -59,6 +59,7 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
         scenes.extend(scene.map(|scene| json!({ "title": bench.say(name), "scene": scene })));
     }
     bench.findings.scenes.get_or_init(|| scenes);
+    bench.pager.print(&terminal::paragraph(&bench.say(TWO_CHECKS))).await?;
     bench.table(&rows).await?;
     let say = |word| bench.say(word);
     for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {

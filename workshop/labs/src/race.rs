@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use buyers::Plan;
 use buyers::stats::median;
-use exercises::layout;
+use exercises::{Lang, layout, tr};
 use futures::future::join_all;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
@@ -15,6 +16,9 @@ use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
 use crate::orders;
 use crate::terminal::{paragraph, time};
 use crate::words::*;
+
+/// The buyers of lab 3 who come one after the other, in each of its two sales.
+const SINGLE_BUYERS: u32 = 9;
 
 /// Lab 1: without a lock, several buyers get the same seat.
 pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
@@ -82,28 +86,53 @@ pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let rounds = [(NO_LOCK, Strategy::None), (MUTEX, Strategy::Process), (LOCK, Strategy::Raft)];
     let seen = compare(bench, &rounds).await?.is_some();
 
-    let mut wait = Duration::ZERO;
-    let mut rows = vec![vec![String::new(), bench.say(PURCHASE_MS), bench.say(LOCK_MS)]];
-    for (name, strategy) in [rounds[0], rounds[2]] {
-        let mut plan = bench.sale(strategy, 9).await?;
-        plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
-        let (mut purchases, mut waits) = (Vec::new(), Vec::new());
-        for buyer in 0..9 {
+    let compared = [rounds[0], rounds[2]];
+    let mut sales = Vec::new();
+    for (_, strategy) in compared {
+        let plan = bench.sale(strategy, SINGLE_BUYERS).await?;
+        sales.push((Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan }, Times::default()));
+    }
+    // The sales alternate, so that a busy moment of the computer slows both.
+    for buyer in 0..SINGLE_BUYERS {
+        for (plan, times) in &mut sales {
             let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;
-            purchases.push(took.as_secs_f64());
-            waits.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms / 1000.0));
+            times.purchases.push(took);
+            times.waits_ms.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms));
         }
-        let typical = |times: Vec<f64>| Duration::from_secs_f64(median(times));
-        wait = typical(waits);
-        rows.push(vec![bench.say(name), time(typical(purchases)), time(wait)]);
+    }
+    let mut rows = vec![vec![String::new(), bench.say(PURCHASE_MS), bench.say(LOCK_MS)]];
+    for ((name, _), (_, times)) in compared.into_iter().zip(&sales) {
+        rows.push(vec![bench.say(name), times.range(bench.lang), time(times.wait())]);
     }
     bench.table(&rows).await?;
-    // The last row is the one with the lock.
-    Ok(seen.then_some(match wait.as_micros() {
+    bench.pager.print(&paragraph(&bench.say(SINGLE_TIMES))).await?;
+    let (_, with_lock) = &sales[1];
+    Ok(seen.then_some(match with_lock.wait().as_micros() {
         ..100 => 1,
         100..=1_000_000 => 2,
         _ => 3,
     }))
+}
+
+/// What the single buyers of one sale of lab 3 have measured.
+#[derive(Default)]
+struct Times {
+    purchases: Vec<Duration>,
+    waits_ms: Vec<f64>,
+}
+
+impl Times {
+    /// Returns the fastest and the slowest purchase. A single figure would hide the noise.
+    fn range(&self, lang: Lang) -> String {
+        let [fastest, slowest] = [self.purchases.iter().min(), self.purchases.iter().max()]
+            .map(|took| time(took.copied().unwrap_or_default()));
+        tr!(lang, "{fastest} to {slowest}", "{fastest} a {slowest}")
+    }
+
+    /// Returns the median wait for the lock.
+    fn wait(&self) -> Duration {
+        Duration::from_secs_f64(median(self.waits_ms.iter().copied()) / 1000.0)
+    }
 }
 
 /// Lab 8: a lock that is released before the write protects nothing.

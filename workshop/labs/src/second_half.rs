@@ -44,13 +44,15 @@ pub(crate) async fn conclude(bench: &Bench, effect: Effect, why: &[Word]) -> any
     Ok(effect)
 }
 
-/// Breaks a text into lines, and indents the rest of a numbered item.
+/// Breaks a text into lines, and indents the rest of each item of a list.
 fn wrap(text: &str) -> String {
-    let wrap_line = |line: &str| match line.split_once(". ") {
-        Some((number, _)) if number.parse::<u8>().is_ok() => {
-            textwrap::fill(line, textwrap::Options::new(layout::width()).subsequent_indent("   "))
-        }
-        _ => layout::paragraph(line),
+    let wrap_line = |line: &str| {
+        let indent = match line.split_once(". ") {
+            Some((number, _)) if number.parse::<u8>().is_ok() => "   ",
+            _ if line.starts_with("- ") => "  ",
+            _ => return layout::paragraph(line),
+        };
+        textwrap::fill(line, textwrap::Options::new(layout::width()).subsequent_indent(indent))
     };
     text.lines().map(wrap_line).collect::<Vec<_>>().join("\n")
 }

@@ -13,7 +13,7 @@ use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
 use crate::guess::Effect;
 use crate::second_half::{conclude, heading, tell};
 use crate::terminal::time;
-use crate::words::{SOLD, TIME, UNKNOWN, Word, words};
+use crate::words::{SOLD, UNKNOWN, Word, words};
 
 const POINT: &str = "inventory.critical-section";
 const WORK: &str = "delay=50ms";
@@ -29,16 +29,17 @@ const SALES: [(Word, Strategy, u32); 3] = [
 
 words! {
     TITLE: "Second half: when is a lock worth it?", "Segunda parte: ¿cuándo vale la pena un bloqueo?";
-    SITUATION: "Now each sale reads the stock, makes a paid call of 50 ms to another company, and then writes. 20 buyers want 20 seats. With a lock (`raft`), they take turns. Without one (`optimistic`), a buyer starts again if the stock has changed since the read. How many calls does the shop pay for?",
-        "Ahora cada venta lee las existencias, hace una llamada de pago de 50 ms a otra empresa y después escribe. 20 compradores quieren 20 asientos. Con bloqueo (`raft`), se turnan. Sin él (`optimistic`), un comprador empieza de nuevo si las existencias cambiaron desde su lectura. ¿Cuántas llamadas paga la tienda?";
+    SITUATION: "Now each sale reads the stock, makes a paid call of 50 ms to another company, and then writes. 20 buyers want 20 seats. With a lock, they take turns. Without one, a buyer starts again if the stock has changed since the read. How many calls does the shop pay for?",
+        "Ahora cada venta lee los asientos libres, paga por una llamada de 50 ms a otra empresa y después escribe. 20 compradores quieren 20 asientos. Con bloqueo, se turnan. Sin él, un comprador empieza de nuevo si los asientos cambiaron desde su lectura. ¿Cuántas llamadas paga la tienda?";
     CALLS: "paid calls", "llamadas";
+    WHOLE_SALE: "whole sale", "toda la venta";
     WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
     WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
     ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
-    WHY: "Without the lock, many buyers make the call, only one can write, and the others call again. If buyers come one by one, the lock saves nothing.",
-        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Si llegan uno por uno, el bloqueo no ahorra nada.";
-    ROW_LOCK: "A row lock (`select … for update`) saves the same calls. Other events stay fast with either lock, if buyers queue inside your process, without a database connection.",
-        "Un bloqueo de fila (`select … for update`) ahorra las mismas llamadas. Con ambos bloqueos, los otros eventos siguen rápidos si los compradores hacen cola en tu proceso, sin ocupar conexiones.";
+    WHY: "Without the lock, many buyers make the call, only one can write, and the others call again. If buyers come one by one, the lock saves nothing. A row lock (lab 13) saves the same calls.",
+        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Si llegan uno por uno, el bloqueo no ahorra nada. Un bloqueo de fila (laboratorio 13) ahorra las mismas llamadas.";
+    WHY_TIME: "Each row takes at least 20 × 50 ms = 1 s, because the calls that lead to a ticket cannot overlap. The rest is noise, and the shop's own work, which adds up if buyers come one by one.",
+        "Cada fila tarda al menos 20 × 50 ms = 1 s, porque las llamadas que dan un boleto no pueden solaparse. El resto es ruido, y el trabajo de la tienda, que se suma si llegan uno por uno.";
     SEAT_FIRST: "If the write does not need the call's answer, take the seat first, with Ana's `update` and a key for retries. Then call, and return the seat if that fails.",
         "Si la escritura no necesita la respuesta, toma primero el asiento, con el `update` de Ana y una clave para los reintentos. Llama después, y devuélvelo si la llamada falla.";
 }
@@ -62,7 +63,7 @@ impl Sale {
 pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
     heading(bench, TITLE).await?;
     tell(bench, SITUATION).await?;
-    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS), bench.say(TIME)]];
+    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS), bench.say(WHOLE_SALE)]];
     let mut effect = Effect::Seen;
     for (name, strategy, at_once) in SALES {
         let repeats_calls = !strategy.takes_lock() && at_once > 1;
@@ -81,7 +82,7 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
     }
     bench.pager.let_read().await?;
     bench.table(&rows).await?;
-    conclude(bench, effect, &[WHY, ROW_LOCK, SEAT_FIRST]).await
+    conclude(bench, effect, &[WHY, WHY_TIME, SEAT_FIRST]).await
 }
 
 async fn sell(bench: &Bench, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {

@@ -22,7 +22,9 @@ words! {
     NOT_TARGET: "This lab ends a part of the shop, so it does not use the shop of --target.",
         "Este laboratorio detiene una parte de la tienda, así que no usa la tienda de --target.";
     WATCH: "Open this page to show the lab to others:", "Abre esta página para mostrar el laboratorio a otros:";
-    WATCH_LOG: "Open this page to see the log of each member:", "Abre esta página para ver el registro de cada miembro:";
+    WATCH_LOG: "Open this page to watch the members:", "Abre esta página para observar a los miembros:";
+    START_SALE: "The page shows the log of each member: its list of requests for locks. An entry is dashed until a majority has it.\nPress Enter to start the sale.",
+        "La página muestra el registro de cada miembro: su lista de peticiones de bloqueo. Una entrada tiene borde discontinuo hasta que la tiene la mayoría.\nPulsa Enter para empezar la venta.";
     MORE: "Press Enter to read on.", "Pulsa Enter para seguir leyendo.";
     NOT_SEEN: "The lab did not show its effect this time. Run it again.",
         "Esta vez el laboratorio no mostró su efecto. Repítelo.";
@@ -47,7 +49,7 @@ words! {
     TICKETS: "tickets", "boletos";
     SEATS_HELD: "seats reserved", "asientos reservados";
     PURCHASE_MS: "one purchase", "una compra";
-    LOCK_MS: "wait for the lock", "espera del bloqueo";
+    LOCK_MS: "median wait for the lock", "espera del bloqueo (mediana)";
     REFUSED_BY: "refused by", "lo rechaza";
     CHARGES: "charges", "cobros";
     BUYER: "buyer", "comprador";
@@ -100,7 +102,7 @@ words! {
     TOKEN: "the token", "el token";
     VERSION: "the version", "la versión";
     UNKNOWN: "unknown", "desconocido";
-    LOCKS: "locks", "bloquea";
+    LOCKS: "locks", "recibe el bloqueo";
     FREE: "free", "libre";
     VERSION_IS: "version", "versión";
     EXPIRES: "(paused; her lock expires)", "(en pausa; su bloqueo caduca)";
@@ -110,23 +112,29 @@ words! {
     NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
     // sentences of single labs
     STEPS: "The steps that the shop reported", "Los pasos según la tienda";
+    TWO_CHECKS: "A checked write compares two numbers with those in the event's row. The token comes with the lock, and is higher for each new holder. The version counts the changes of the row.",
+        "Una escritura con control compara dos números con los de la fila del evento. El token viene con el bloqueo, y es mayor para cada nuevo titular. La versión cuenta los cambios de la fila.";
     SQL_REPORTED: "Copy this. The shop ran its last two checks:",
         "Copia esto. La tienda usó sus dos últimos controles:";
     SQL_UNKNOWN: "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
         "Copia esto. No se sabe si esta tienda usó sus controles: sus puertos internos no los informaron.";
     SQL_ADVICE: "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read again.",
-        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, bloquea y lee otra vez.";
+        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y lee otra vez.";
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
+    SINGLE_TIMES: "Each row of this table has nine buyers, who came one at a time. Their times differ because the computer also does other work: this is noise. If the two ranges overlap, a purchase can be faster with the lock by chance.",
+        "Cada fila de esta tabla tiene nueve compradores, que llegaron de uno en uno. Sus tiempos varían porque la computadora también hace otras cosas: eso es ruido. Si los dos rangos se solapan, una compra con bloqueo puede ser más rápida por azar.";
     BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed. Press Enter to reconnect it.",
         "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
     AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",
         "Una entrada del líder nuevo la reemplaza. Pulsa Enter para ver la respuesta.";
-    LOGS_DIFFER: "Each member has a log. An entry is committed when a majority has it, so the isolated member commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the member.",
-        "Cada miembro tiene un registro. Una entrada se confirma cuando la tiene la mayoría, así que el miembro aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el miembro.";
+    LOGS_DIFFER: "Each member has a log, its list of requests for locks. An entry is committed when a majority has it, so the isolated member commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the member.",
+        "Cada miembro tiene un registro, su lista de peticiones de bloqueo. Una entrada se confirma cuando la tiene la mayoría, así que el miembro aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el miembro.";
     LOGS_AGREE: "The member has taken the entries of the new leader. Press Enter for the answer.",
         "El miembro tomó las entradas del líder nuevo. Pulsa Enter para ver la respuesta.";
+    FOUR_EVENTS: "In the first row, Ana and Ben give up after 2 seconds. In the last two rows, four buyers want four different events, and each holds a lock for half a second.",
+        "En la primera fila, Ana y Ben se rinden a los 2 segundos. En las dos últimas, cuatro compradores quieren cuatro eventos distintos, y cada uno tiene un bloqueo medio segundo.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";

@@ -66,7 +66,7 @@ pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     };
     bench.table(&rows(&sales, |word| bench.say(word))).await?;
     let effect = if sales == SALES.map(|(_, sale)| sale) { Effect::Seen } else { Effect::NotSeen };
-    conclude(bench, effect, &[WHY, REMEDIES, CHECK]).await
+    conclude(bench, effect, &[WHY, WHY_ERROR, CHECK]).await
 }
 
 async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {

@@ -4,31 +4,31 @@ use crate::words::{Word, words};
 
 words! {
     TITLE: "Second half: Raft or Redis?", "Segunda parte: ¿Raft o Redis?";
-    STEPS: "The lab starts a Redis leader, its follower, and a separate shop. One seat is left. Redis and Raft get the same steps:\n\
-            1. The leader loses its link to the followers.\n\
-            2. Ana asks for the lock.\n\
-            3. When she has her answer, a follower takes over.\n\
+    STEPS: "Many teams keep their locks in the data store Redis. Its leader copies each lock to a follower. One seat is left, and Redis and Raft get these steps:\n\
+            1. All links between the lock servers are cut.\n\
+            2. Ana asks for the lock, once.\n\
+            3. When she has her answer, the lab lets a follower become the leader.\n\
             4. Ben asks for the lock, before Ana has written.\n\
-            The first sale leaves out step 1. Only the last one checks its write. Please wait …",
-        "El laboratorio inicia un líder de Redis, su seguidor y otra tienda. Queda un asiento. Redis y Raft pasan por los mismos pasos:\n\
-            1. El líder pierde el enlace con sus seguidores.\n\
-            2. Ana pide el bloqueo.\n\
-            3. Cuando tiene su respuesta, un seguidor toma el mando.\n\
+            The first sale leaves out step 1. Please wait …",
+        "Muchos equipos guardan sus bloqueos en el almacén de datos Redis. Su líder copia cada bloqueo a un seguidor. Queda un asiento, y Redis y Raft pasan por estos pasos:\n\
+            1. Se cortan todos los enlaces entre los servidores de bloqueo.\n\
+            2. Ana pide el bloqueo, una sola vez.\n\
+            3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder.\n\
             4. Ben pide el bloqueo antes de que Ana escriba.\n\
-            La primera venta omite el paso 1. Solo la última controla su escritura. Espera …";
+            La primera venta omite el paso 1. Espera …";
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
-    RAFT_CUT: "Raft, link cut", "Raft, sin enlace";
-    REDIS_CHECKED: "Redis, link cut, with the version check", "Redis, sin enlace, con control de versión";
-    GRANTED: "gets the lock", "bloquea";
+    RAFT_CUT: "Raft, all links cut", "Raft, sin ningún enlace";
+    REDIS_CHECKED: "Redis, link cut, checked write", "Redis, sin enlace, con control";
+    GRANTED: "gets the lock", "recibe el bloqueo";
     TAKEN: "must wait", "debe esperar";
-    NOT_GRANTED: "gets no lock", "no bloquea";
-    WHY: "Redis grants a lock first, and copies it later, so the new leader granted Ana's lock again. Raft grants a lock only when a majority has it.",
-        "Redis concede el bloqueo primero y lo copia después, así que el líder nuevo concedió otra vez el de Ana. Raft solo lo concede cuando lo tiene la mayoría.";
-    CHECK: "The check in the write protects the seat: it refused Ben, although he had the lock. Raft needs it, too (lab 5). And no lock helps if the database fails over to an asynchronous copy.",
-        "El control en la escritura protege el asiento: rechazó a Ben, aunque tenía el bloqueo. Raft también lo necesita (laboratorio 5). Y ningún bloqueo ayuda si una copia asíncrona reemplaza a la base de datos.";
-    REMEDIES: "With WAIT, min-replicas-to-write or Redlock, Redis loses fewer locks.",
-        "Con WAIT, min-replicas-to-write o Redlock, Redis pierde menos bloqueos.";
+    NOT_GRANTED: "gets an error", "recibe un error";
+    WHY: "Redis grants a lock first, and copies it later. With the link, the copy arrived in time. Without it, the new leader granted Ana's lock again.",
+        "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo. Sin él, el líder nuevo concedió otra vez el de Ana.";
+    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members could elect a leader, so Ana's request gave up after 4 seconds.",
+        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos miembros que pudieran elegir un líder, y la petición de Ana se rindió a los 4 segundos.";
+    CHECK: "In the last row, the database refused Ben's write, because the seat had changed since his read. Raft needs this check, too (lab 5).",
+        "En la última fila, la base de datos rechazó la escritura de Ben, porque el asiento cambió desde su lectura. Raft también necesita este control (laboratorio 5).";
     LEFT_OUT: "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page is workshop/labs/en/lab-04.md.",
         "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos veces. Su página es workshop/labs/es/lab-04.md.";
     GET_REDIS: "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the workshop with Docker.",

@@ -6,6 +6,7 @@ use super::code::{self, CODES, Code, LEVELS};
 use super::postgres::{Measured, Sale};
 use super::words;
 use crate::bench::Bench;
+use crate::second_half::tell;
 use crate::terminal::{self, paragraph};
 use crate::words::Word;
 
@@ -38,6 +39,7 @@ pub(super) async fn without_postgres(bench: &Bench, reason: &str, refusal: &str)
     bench.pager.print(&paragraph(reason)).await?;
     let cells = CODES[0].each_ref().map(|code| code.known.map(|tickets| tickets.to_string()).to_vec());
     table(bench, words::NOT_MEASURED, &bench.say(words::RECORDED), &CODES[0], &cells).await?;
+    say(bench, words::ERROR_40001).await?;
     say(bench, words::GET_POSTGRES).await
 }
 
@@ -45,7 +47,8 @@ async fn setup(bench: &Bench) -> anyhow::Result<()> {
     say(bench, words::ORDER).await?;
     sql(bench, words::COUNTER, &[code::READ, code::WRITE]).await?;
     sql(bench, words::COUNT, &[code::COUNT, code::INSERT]).await?;
-    sql(bench, words::STATEMENT, &[code::INSERT_IF_FREE]).await
+    sql(bench, words::STATEMENT, &[code::INSERT_IF_FREE]).await?;
+    tell(bench, words::LEVELS).await
 }
 
 async fn repairs(bench: &Bench) -> anyhow::Result<()> {

@@ -28,6 +28,11 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     let run = tokio::join!(lab.kill_on_drop(true).output(), end_help).0.unwrap();
     let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains(": 10 seats, and "), "{run:?}");
+    for row in ["for the lock without a lock ", " ms with a shared lock "] {
+        let range: Vec<_> = said.split_once(row).expect(&said).1.split(' ').take(3).collect();
+        assert_eq!(range[2], "to", "a purchase has a range, which shows the noise: {said}");
+    }
+    assert!(said.contains("so its differences are noise: "), "{said}");
 
     // A busy machine can hide the effect, but it cannot make a purchase faster than its round trips.
     let has_answer = said.contains("The right answer is C: about 240 ms");

@@ -89,6 +89,8 @@ async fn two_learners_measure_the_published_tables_beside_the_tables_of_a_user()
         for table in rows.chunks(3) {
             assert!(said.contains(&table.concat().join(" ")), "{table:?}\n{said}");
         }
+        let levels = said.find("- repeatable read: ").expect(&said);
+        assert!(levels < said.find("(40001)").unwrap(), "the levels are explained before their table");
         assert!(said.contains(control) && said.contains("database is locked"), "{said}");
         rows
     };
@@ -179,7 +181,14 @@ async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measur
         fs::write(programs.path().join(program), "").unwrap();
     }
     let said = ends_with(0, lab(&[]).env("PATH", programs.path())).await;
-    for text in ["database is locked", "did not start", "initdb", "NOT measured", "--database-url"] {
+    for text in [
+        "database is locked",
+        "did not start",
+        "initdb",
+        "- serializable: ",
+        "NOT measured",
+        "--database-url",
+    ] {
         assert!(said.contains(text), "{text}: {said}");
     }
 }

@@ -60,6 +60,19 @@ async fn a_long_lab_waits_before_its_text_leaves_a_panel() {
     }
 }
 
+#[thorough::only]
+#[tokio::test]
+async fn lab_4_sells_nothing_until_the_learner_has_had_time_to_open_its_page() {
+    let Some(folder) = folder() else { return };
+    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--language=py"]);
+    learner.sees("").await;
+    learner.enters("lab 4", "B. ").await;
+    let screen = learner.enters("b", "Press Enter to start the sale.").await;
+    assert!(screen.contains("/explore") && !screen.contains("is isolated"), "{screen}");
+    learner.types("q\n").await;
+    learner.ends_with(0).await;
+}
+
 #[tokio::test]
 async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
     let Some(folder) = folder() else { return };
