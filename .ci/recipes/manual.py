@@ -13,6 +13,11 @@ def block(name):
     return code
 
 
+def mentions(words: str) -> bool:
+    """Looks at the whole page, and `says` only at the sections about other libraries and databases."""
+    return words in " ".join(PAGE.split())
+
+
 def says(words):
     return words in PROSE
 

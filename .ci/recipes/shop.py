@@ -1,18 +1,19 @@
 """The small shop of the manual: its SQL blocks, joined by the code that their comments and the text describe."""
 
 import json
+import re
 
 import manual
 from databases import DEADLINE_S
 
 
 class Shop:
-    """One instance of the shop, with one connection. Its gateway accepts each card except that of the buyer `poor`."""
+    """One instance of the shop, with one connection. Its gateway accepts each card except that of the buyer `poor`, unless it is down."""
 
     def __init__(self, db, as_in_manual=True):
         self.db, self.connection = db, db.connect(as_in_manual)
         self.after_statement = lambda sql: None
-        self.gateway_keys, self.reads = set(), []
+        self.gateway_keys, self.reads, self.is_gateway_down = set(), [], False
 
     def recipe(self, name):
         return manual.statements(name, self.db.name)
@@ -25,35 +26,37 @@ class Shop:
     def create(self, capacities):
         for statement in self.recipe("tables"):
             self.run(statement)
-        begin, add_event, add_seats, commit = self.recipe("open")
         for event_id, capacity in capacities.items():
-            self.run(begin)
-            self.run(add_event, event_id=event_id, capacity=capacity)
-            if self.db.name != "PostgreSQL" and manual.says("the seats in a loop"):
-                for seat in range(1, capacity + 1):
-                    self.run("insert into seat values ($event_id, $seat)", event_id=event_id, seat=seat)
-            else:
-                self.run(add_seats.replace("$capacity", str(capacity)), event_id=event_id)
-            self.run(commit)
+            self.run(*self.recipe("open"), event_id=event_id)
+            self.add_seats(event_id, 1, capacity)
         return self
+
+    def add_seats(self, event_id, first, last):
+        for statement in self.recipe("add"):
+            is_elsewhere = self.db.name != "PostgreSQL"
+            if is_elsewhere and "generate_series" in statement and manual.says("the seats in a loop"):
+                for seat in range(first, last + 1):
+                    self.run(re.sub(r"generate_series.*", "$seat", statement), event_id=event_id, seat=seat)
+            elif not (is_elsewhere and statement.startswith("analyze") and manual.says("leave out `analyze`")):
+                self.run(statement, event_id=event_id, first=first, last=last)
 
     def buy(self, buyer, key, cart):
         id = self.save(buyer, key, cart)
         if id is None:
             return "another cart"
         self.take(id, cart)
-        return self.pay(id, cart, is_declined=buyer == "poor")
+        return self.pay(id, cart)
 
     def save(self, buyer, key, cart):
         insert, select = self.recipe("save")
         is_sorted = self.db.name != "PostgreSQL" and manual.says("sort their events")
-        values = {"buyer": buyer, "key": key, "cart": json.dumps(cart, sort_keys=is_sorted)}
+        values = {"buyer": buyer, "key": key, "cart": json.dumps(cart, sort_keys=is_sorted), "card": buyer, "amount": 100}
         self.run(insert, **values)
         [(id, is_same_cart)] = self.run(select, **values).rows
         return id if is_same_cart else None
 
     def take(self, id, cart, row_lock=False):
-        begin, reserve, update, insert, commit = self.recipe("take")
+        begin, reserve, update, select, insert, delete, commit = self.recipe("take")
         self.run(begin)
         if not self.run(reserve, id=id).changed:
             self.run("rollback")
@@ -62,41 +65,48 @@ class Shop:
             values = {"id": id, "event_id": event_id, "quantity": quantity}
             if row_lock:
                 self.reads += self.run(*self.recipe("row"), **values).rows[0]
-            if not self.run(update, **values).changed or self.run(insert, **values).changed < quantity:
+            if not self.run(update, **values).changed or len(seats := self.run(select, **values).rows) < quantity:
                 self.run("rollback")
                 self.run(*self.recipe("refuse"), id=id)
                 return "refused"
+            for (seat,) in seats:
+                self.run(insert, **values, seat=seat)
+                self.run(delete, **values, seat=seat)
         self.run(commit)
         return "taken"
 
-    def pay(self, id, cart, is_declined=False):
+    def pay(self, id, cart):
         select, update = self.recipe("pay")
-        if self.run(select, id=id).rows == [("reserved",)]:
-            if is_declined:
+        if (rows := self.run(select, id=id).rows) and not self.is_gateway_down:
+            if rows == [("poor", 100)]:
                 self.release(id, cart, "reserved", "declined")
             else:
                 self.gateway_keys.add(id)
-                self.run(update, id=id)
-        return self.run(select, id=id).rows[0][0]
+                self.run(update, id=id, charge_id="charge-1")
+        return self.status(id)
+
+    def status(self, id):
+        return self.run("select status from purchase where id = $id", id=id).rows[0][0]
 
     def release(self, id, cart, old="paid", new="cancelled"):
-        begin, change_status, update, delete, commit = self.recipe("cancel")
+        begin, change_status, update, free, delete, commit = self.recipe("cancel")
         self.run(begin)
         if not self.run(change_status.replace("paid", old).replace("cancelled", new), id=id).changed:
             self.run("rollback")
             return "unchanged"
         for event_id, quantity in sorted(cart.items()):
             self.run(update, event_id=event_id, quantity=quantity)
-            self.run(delete, event_id=event_id, id=id)
+        self.run(free, id=id)
+        self.run(delete, id=id)
         self.run(commit)
         return "released"
 
     def refund(self, id):
         select, update = self.recipe("refund")
-        if self.run(select, id=id).rows == [("cancelled",)]:
+        if self.run(select, id=id).rows == [("charge-1",)] and not self.is_gateway_down:
             self.gateway_keys.add(f"refund-{id}")
             self.run(update, id=id)
-        return self.run(select, id=id).rows[0][0]
+        return self.status(id)
 
     def overlap(self, own_work, other_work, after):
         """Pauses the own work after the first statement that begins with `after`, until the other work waits for a lock."""

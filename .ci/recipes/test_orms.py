@@ -45,6 +45,7 @@ class AlchemyEvent(orm.declarative_base()):
 @pytest.fixture(autouse=True)
 def event_with_one_seat(db):
     shop = Shop(db).create({1: 1})
+    shop.run("update event set version = 0")
     shop.run("create table venue as select 1 as id, 'Lima' as city")
     shop.run("alter table event add name text default '', add venue_id int default 1")
     options = psycopg.conninfo.conninfo_to_dict(db.address)

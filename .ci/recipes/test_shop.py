@@ -120,6 +120,7 @@ def test_a_careless_writer_cannot_oversell(db):
         "insert into ticket values (1, null, $id)",
         "insert into ticket values (null, 1, $id)",
         "insert into seat values (2, 1)",
+        "insert into free_seat values (1, 2)",
         "delete from purchase where buyer = 'ana'",
     ]:
         with pytest.raises((psycopg.Error, pymysql.Error, sqlite3.Error), match="(?i)constraint|duplicate|cannot be null"):
@@ -127,3 +128,33 @@ def test_a_careless_writer_cannot_oversell(db):
             pytest.fail(f"the database has accepted: {statement}")
     shop.run("update event set available = 1")
     assert (shop.buy("cai", "k", {1: 1}), stock(db)) == ("refused", [(1, 1)])
+
+
+def test_seats_that_are_added_during_a_sale_are_sold(db):
+    a, b = two_instances(db, {1: 2})
+    ana = a.save("ana", "k", {1: 1})
+    a.overlap(lambda: a.take(ana, {1: 1}), lambda: b.add_seats(1, 3, 5), after="update event")
+    assert [a.buy(buyer, "k", {1: quantity}) for buyer, quantity in [("ben", 4), ("cai", 1)]] == ["paid", "refused"]
+    assert db.column("select seat from ticket order by seat") == [1, 2, 3, 4, 5]
+
+
+def test_after_an_hour_the_list_takes_over_from_the_job(db):
+    shop = Shop(db).create({1: 2})
+    shop.buy("ana", "k", {1: 1})
+    shop.is_gateway_down = True
+    shop.buy("ben", "k", {1: 1})
+    ana, ben = (shop.save(buyer, "k", {1: 1}) for buyer in ("ana", "ben"))
+    shop.release(ana, {1: 1})
+    [job], [listed] = shop.recipe("job"), shop.recipe("list")
+    assert (sorted(db.column(job)), db.column(listed)) == (["cancelled", "reserved"], [])
+
+    earlier = {"SQLite": "datetime(retry_until, '-61 minutes')"}.get(db.name, "retry_until - interval '61' minute")
+    shop.run(f"update purchase set retry_until = {earlier}")
+    shop.is_gateway_down = False
+    assert [shop.refund(ana), shop.pay(ben, {1: 1})] == sorted(db.column(listed)) == ["cancelled", "reserved"]
+
+    *charged, refund_failed = shop.recipe("webhook")
+    for statement in charged:
+        shop.run(statement, id=ben, charge_id="charge-1")
+    shop.run(refund_failed, id=ana)
+    assert (shop.status(ben), db.column(listed)) == ("paid", ["manual_refund"])

@@ -26,20 +26,14 @@ def test_the_default_level_reads_old_data_after_a_row_lock(db, with_remedy, tick
 
 
 @on_mysql
-def test_carts_deadlock_at_the_default_level(db):
-    """`insert ... select` locks the gap after the last ticket. So ben holds event 2 and waits for ana, who needs it next."""
-    a, b = Shop(db, as_in_manual=False).create({1: 2, 2: 2}), Shop(db, as_in_manual=False)
-    ana, ben = a.save("ana", "k", {1: 1, 2: 1}), b.save("ben", "k", {2: 1})
-    with pytest.raises(pymysql.OperationalError, match="Deadlock"):
-        a.overlap(lambda: a.take(ana, {1: 1, 2: 1}), lambda: b.take(ben, {2: 1}), after="insert into ticket")
-
-
-@on_mysql
-def test_the_same_carts_do_not_even_wait_with_the_remedy(db):
-    a, b = Shop(db).create({1: 2, 2: 2}), Shop(db)
+@pytest.mark.parametrize("with_remedy", [False, True])
+def test_the_default_level_chooses_a_sold_seat(db, with_remedy):
+    """Ana's transaction sees the free seats as they were at its first read. After that read, Ben buys a seat of her second event."""
+    a, b = Shop(db, as_in_manual=with_remedy).create({1: 2, 2: 2}), Shop(db)
     ana, ben = a.save("ana", "k", {1: 1, 2: 1}), b.save("ben", "k", {2: 1})
     a.after_statement = lambda sql: sql.startswith("insert into ticket") and b.take(ben, {2: 1})
-    assert (a.take(ana, {1: 1, 2: 1}), stock(db)) == ("taken", [(1, 1), (0, 2)])
+    with contextlib.nullcontext() if with_remedy else pytest.raises(pymysql.IntegrityError, match="Duplicate"):
+        assert (a.take(ana, {1: 1, 2: 1}), stock(db)) == ("taken", [(1, 1), (0, 2)])
 
 
 @on_mysql

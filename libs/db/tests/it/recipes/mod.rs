@@ -1,15 +1,24 @@
 //! People copy the SQL of the manual, so all of it runs on PostgreSQL, with two programs in each order of their steps.
 //!
 //! `pages.rs` finds the SQL, and `orders.rs` tries the orders. `shop.rs` is the manual's shop as a reader would write it, and
-//! `stories.rs` has what happens to that shop and what must hold afterwards. `snippet.rs` judges the SQL of the other pages.
+//! `stories.rs` has what happens to that shop and what must hold afterwards. `money.rs` does the same for the faults of the
+//! card gateway in `gateway.rs`. `snippet.rs` judges the SQL of the other pages.
 
+mod gateway;
+mod money;
 mod orders;
 mod pages;
+mod payment;
 mod shop;
 mod snippet;
 mod stories;
+mod tables;
 
+use std::collections::BTreeSet;
+
+use money::{AfterError, CASES};
 use orders::Stage;
+use pages::Recipes;
 use shop::Way;
 use stories::{STORIES, Story};
 
@@ -21,7 +30,7 @@ const WITHOUT_VERSION: &str =
 async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
     let Some(db) = testkit::postgres().await else { return };
     let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-    stories::create_tables(&mut stage, &recipes).await;
+    tables::create_tables(&mut stage, &recipes).await;
     for (number, story) in STORIES.iter().enumerate() {
         let pairs = story.pairs_of_ways();
         let sample = number % pairs.len();
@@ -38,7 +47,7 @@ async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
 async fn the_job_ends_what_a_crash_at_any_step_has_left() {
     let Some(db) = testkit::postgres().await else { return };
     let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-    stories::create_tables(&mut stage, &recipes).await;
+    tables::create_tables(&mut stage, &recipes).await;
     let crashes = stories::crash_at_each_step(&mut stage, &recipes).await.unwrap();
     assert!(crashes > 30, "{crashes}");
 }
@@ -51,16 +60,15 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
     let mut stage = Stage::new(&db).await;
     let (relative, absolute) = ("available = available", "available = $available_read");
     let (version, rising) = (", version = version + 1", "by rising event_id");
-    let free_seats =
-        "select event_id, seat from seat where event_id = $event_id\n  except select event_id, seat";
-    let counted_seat = "select $event_id as event_id, count(*) + 1 as seat";
+    let free_seats = "seat from free_seat where event_id = $event_id order by seat limit $quantity";
+    let counted_seat = "count(*) + 1 as seat from ticket where event_id = $event_id";
     let plain = [Plain; 2];
     #[rustfmt::skip]
     let removals = [
-        ("tables", "primary key (event_id, seat), foreign", "foreign", "a careless sale", plain, "oversold"),
-        ("tables", ", foreign key (event_id, seat) references seat", "", "a careless sale", plain, "oversold"),
+        ("tables", "purchase,\n  primary key (event_id, seat),", "purchase,", "a careless sale", plain, "oversold"),
+        ("tables", ", foreign key (event_id, seat) references seat\n);\ncreate index", "); create index", "a careless sale", plain, "oversold"),
         ("tables", " check (available >= 0)", "", "an update without its condition", plain, "negative"),
-        ("tables", ",\n  unique (buyer, purchase_key)", "", "a double click", plain, "two purchases"),
+        ("tables", "unique (buyer, purchase_key)", "check (true)", "a double click", plain, "two purchases"),
         ("tables", "purchase_key text not null", "purchase_key text", "a purchase without a key", plain, "two purchases"),
         ("save", "cart = $cart", "true", "one key for two carts", plain, "another cart"),
         ("take", relative, absolute, "two seats", plain, "counter"),
@@ -70,13 +78,15 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("take", rising, "", "opposite carts", plain, "deadlock"),
         ("take", version, "", "two seats", [Plain, Version], "outdated"),
         ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no answer"),
+        ("take", "seat = $seat", "false", "two seats", plain, "free seats"),
         ("refuse", "'refused'", "'new'", "the last seat", plain, "ends with"),
         ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the tickets"),
-        ("pay", " and status = 'reserved'", "", "a late copy of a cancelled purchase", plain, "has the tickets"),
+        ("pay", " and status = 'reserved';", ";", "a late copy of a cancelled purchase", plain, "has the tickets"),
         ("cancel", " and status = 'paid'", "", "two cancellations", plain, "counter"),
         ("cancel", relative, absolute, "a cancellation beside a purchase", plain, "counter"),
         ("cancel", rising, "", "a cancellation beside a purchase", plain, "deadlock"),
         ("cancel", version, "", "a cancellation beside a purchase", [Plain, Version], "outdated"),
+        ("cancel", "seat from ticket where", "seat from ticket where false and", "two cancellations", plain, "free seats"),
         ("row", " for update", "", "two seats", [Plain, RowLock], "outdated"),
         ("serializable", "serializable", "read committed", "two seats", [Plain, Serializable], "outdated"),
         ("version-write", relative, absolute, "two seats", [WithoutVersion, Version], "counter"),
@@ -88,16 +98,88 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
     ];
     let mut findings = Vec::new();
     for (block, rule, instead, story, ways, finding) in removals {
-        let mut recipes = pages::recipes();
-        assert_eq!(recipes[block].matches(rule).count(), 1, "{block}: {rule}");
-        recipes.insert(block.into(), recipes[block].replace(rule, instead));
-        stories::create_tables(&mut stage, &recipes).await;
+        let recipes = changed(block, rule, instead);
+        tables::create_tables(&mut stage, &recipes).await;
         let result = Story::named(story).judge(&mut stage, &recipes, ways).await;
         if !result.as_ref().is_err_and(|why| why.contains(finding)) {
             findings.push(format!("{block} without `{rule}`: {result:?}"));
         }
     }
     assert!(findings.is_empty(), "{}", findings.join("\n"));
+}
+
+/// Returns the manual's blocks with one rule replaced.
+fn changed(block: &str, rule: &str, instead: &str) -> Recipes {
+    let mut recipes = pages::recipes();
+    assert_eq!(recipes[block].matches(rule).count(), 1, "{block}: {rule}");
+    recipes.insert(block.into(), recipes[block].replace(rule, instead));
+    recipes
+}
+
+#[tokio::test]
+async fn each_purchase_ends_with_tickets_with_its_money_or_in_the_list() {
+    let Some(db) = testkit::postgres().await else { return };
+    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
+    tables::create_tables(&mut stage, &recipes).await;
+    for (name, events, status) in CASES {
+        let result = money::judge(&mut stage, &recipes, AfterError::ChangesNothing, events).await;
+        assert_eq!(result, Ok(vec![status.to_string()]), "{name}");
+    }
+    let mut statuses = BTreeSet::new();
+    for seed in 0..if thorough::enabled!() { 200 } else { 4 } {
+        let events = money::generate(seed);
+        let result = money::judge(&mut stage, &recipes, AfterError::ChangesNothing, &events).await;
+        statuses.extend(result.unwrap_or_else(|why| panic!("seed {seed}: {why}, after {events:#?}")));
+    }
+    if thorough::enabled!() {
+        let all = "cancelled cancelled* closed declined manual_refund* new paid refunded refused reserved reserved*";
+        assert_eq!(Vec::from_iter(statuses).join(" "), all, "the sequences must reach each status");
+    }
+}
+
+/// Each row takes one rule out of one block, and names the case that must then fail, and a word of the finding.
+#[tokio::test]
+async fn the_money_is_wrong_without_any_one_of_its_rules() {
+    let Some(db) = testkit::postgres().await else { return };
+    let mut stage = Stage::new(&db).await;
+    tables::create_tables(&mut stage, &pages::recipes()).await;
+    let (in_time, new_hour) = (" and now() < retry_until", ", retry_until = now() + interval '1 hour'");
+    let keeps_first = "do nothing";
+    let overwrites = |column: &str| format!("(buyer, purchase_key) do update set {column} = ${column}");
+    #[rustfmt::skip]
+    let removals: [(_, _, &str, _, _); _] = [
+        ("save", keeps_first, &overwrites("card"), "a retry with another card", "reserved"),
+        ("save", keeps_first, &overwrites("amount"), "a retry with another card", "reserved"),
+        ("pay", in_time, "", "a forgotten key", "2 charges"),
+        ("take", "'1 hour'", "'25 hours'", "a forgotten key", "2 charges"),
+        ("cancel", new_hour, "", "a late cancellation", "cancelled*"),
+        ("refund", in_time, "", "a refund that is in the list", "refunded"),
+        ("refund", " and status = 'cancelled';", ";", "a refund fails before it is saved", "1 kept"),
+        ("job", "'reserved', ", "", "an error that is not saved", "reserved"),
+        ("job", ", 'cancelled'", "", "a late cancellation", "cancelled"),
+        ("webhook", "status = 'reserved'", "false", "a charge succeeds after its error", "reserved"),
+        ("webhook", " and status = 'reserved'", "", "a late webhook of the charge", "tickets"),
+        ("webhook", "status = 'declined'", "false", "a charge succeeds after the person", "1 kept"),
+        ("webhook", " and status = 'declined'", "", "a late webhook of the charge", "not due"),
+        ("webhook", ", 'refunded'", "", "a refund fails later", "1 kept"),
+        ("webhook", "'cancelled', ", "", "a refund fails before it is saved", "1 kept"),
+        ("webhook", " and status in ('cancelled', 'refunded')", "", "a webhook comes twice", "1 returned by hand"),
+        ("list", "status = 'manual_refund' or ", "", "a refund fails later", "1 kept"),
+        ("list", "'reserved', ", "", "a charge that fails for good", "is reserved"),
+        ("list", ", 'cancelled'", "", "a refused refund", "1 kept"),
+    ];
+    let mut wrong_shops = Vec::from(removals.map(|(block, rule, instead, case, finding)| {
+        (changed(block, rule, instead), AfterError::ChangesNothing, case, finding)
+    }));
+    for case in ["a retry while the key is in use", "an error that is not saved"] {
+        wrong_shops.push((pages::recipes(), AfterError::Declines, case, "declined"));
+    }
+    for (row, (recipes, after_error, case, finding)) in wrong_shops.into_iter().enumerate() {
+        let (_, events, status) = CASES.iter().find(|(name, ..)| *name == case).expect(case);
+        let result = money::judge(&mut stage, &recipes, after_error, events).await;
+        let found = result.map_or_else(|why| why, |statuses| statuses.concat());
+        assert!(found != *status && found.contains(finding), "row {row}, {case}: {found}");
+    }
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
 //! The small shop of docs/strategies.md, as a reader would write it. All its SQL comes from the manual's blocks.
 //!
-//! The code between the statements follows the manual's sentences. The card gateway is a ledger in memory.
+//! The code between the statements follows the manual's sentences. The steps that move money are in `payment.rs`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
+use super::gateway::Gateway;
 use super::orders::{Row, Session, error_code, with_values};
 use super::pages::{Recipes, statements};
 
@@ -26,7 +27,9 @@ pub(super) struct Order {
     pub(super) buyer: &'static str,
     /// Events and their quantities, as the buyer has listed them.
     pub(super) cart: &'static [(i64, i64)],
-    pub(super) is_declined: bool,
+    /// The gateway declines the card `declined`.
+    pub(super) card: &'static str,
+    pub(super) amount: i64,
 }
 
 impl Order {
@@ -51,8 +54,11 @@ pub(super) enum Stop {
 /// What all programs of one run share, besides the database.
 #[derive(Default)]
 pub(super) struct World {
-    /// The charges (1) and refunds (-1) by their keys, with the id of the purchase.
-    pub(super) ledger: RefCell<BTreeMap<String, (String, i64)>>,
+    pub(super) gateway: RefCell<Gateway>,
+    /// The ids of the purchases whose money a person has returned.
+    pub(super) returned_by_hand: RefCell<Vec<String>>,
+    /// The cart of each purchase, in the order in which its buyer has listed it.
+    carts: RefCell<BTreeMap<String, &'static [(i64, i64)]>>,
     /// Each status that a buyer has received.
     pub(super) answers: RefCell<Vec<(Order, String)>>,
     last_token: Cell<u64>,
@@ -62,13 +68,15 @@ pub(super) struct World {
 pub(super) struct Program<'a> {
     session: Session<'a>,
     recipes: &'a Recipes,
-    world: &'a World,
+    pub(super) world: &'a World,
     values: Row,
     pub(super) way: Way,
     /// Whether the other program works on the same purchase. If not, it cannot notice the steps that touch only that row.
     pub(super) shares_purchase: bool,
     /// Whether the manual promises that the stock is still as it was read, beside that other program.
     pub(super) trusts_read: bool,
+    pub(super) meets_careless_writer: bool,
+    pub(super) declines_after_any_error: bool,
     pub(super) steps_until_crash: usize,
 }
 
@@ -83,19 +91,24 @@ impl<'a> Program<'a> {
             way,
             shares_purchase: false,
             trusts_read: true,
+            meets_careless_writer: false,
+            declines_after_any_error: false,
             steps_until_crash,
         }
     }
 
     pub(super) async fn open(&mut self, event: i64, capacity: i64) -> Result<(), Stop> {
         self.set("event_id", event);
-        self.set("capacity", capacity);
-        self.run(&self.block::<4>("open").join("; ")).await.map(drop)
+        self.set("first", 1);
+        self.set("last", capacity);
+        // The last statement only renews the statistics.
+        let ([open], [add @ .., _]) = (self.block("open"), self.block::<6>("add"));
+        self.run(&format!("{open}; {}", add.join("; "))).await.map(drop)
     }
 
     pub(super) async fn buy(&mut self, order: Order) -> Result<(), Stop> {
         if self.reserve(order).await? {
-            self.pay(order).await?;
+            self.move_money("pay").await?;
             self.answer(order).await?;
         }
         Ok(())
@@ -103,16 +116,19 @@ impl<'a> Program<'a> {
 
     /// Steps 1 and 2. Returns `false` if the key was used for another cart.
     pub(super) async fn reserve(&mut self, order: Order) -> Result<bool, Stop> {
-        self.set("buyer", format!("'{}'", order.buyer));
-        self.set("key", "'order-1'");
-        self.set("cart", format!("'{}'", order.cart_as_json()));
+        self.set_text("buyer", order.buyer);
+        self.set_text("key", "order-1");
+        self.set_text("cart", &order.cart_as_json());
+        self.set_text("card", order.card);
+        self.set("amount", order.amount);
         let [insert, select] = self.block("save");
         self.run(&insert).await?;
         let purchase = self.read(&select).await?;
-        self.set("id", format!("'{}'", purchase["id"]));
+        self.set_text("id", &purchase["id"]);
         if purchase["is_same_cart"] != "t" {
             return Ok(false);
         }
+        self.world.carts.borrow_mut().entry(self.id()).or_insert(order.cart);
         if !self.take_seats(order).await? {
             let [refuse] = self.block("refuse");
             self.run(&refuse).await?;
@@ -122,9 +138,9 @@ impl<'a> Program<'a> {
 
     /// Returns `false` if too few seats are free.
     async fn take_seats(&mut self, order: Order) -> Result<bool, Stop> {
-        let [mut begin, reserve, mut update, insert, _] = self.block("take");
+        let [mut begin, reserve, mut update, select, insert, delete, _] = self.block("take");
         let mut cart: Vec<_> =
-            self.events("take", order).into_iter().map(|item| (item, Row::new())).collect();
+            self.events("take", order.cart).into_iter().map(|item| (item, Row::new())).collect();
         let has_lock = matches!(self.way, Way::Version | Way::TokenFirst);
         match self.way {
             Way::Plain | Way::RowLock => {}
@@ -162,9 +178,12 @@ impl<'a> Program<'a> {
                 return if has_lock { Err(Stop::TryAgain) } else { Ok(false) };
             }
             self.check_read(&stock, item.1).await?;
-            if (self.run(&insert).await? as i64) < item.1 {
+            let seats = self.read_all(&select).await?;
+            if (seats.len() as i64) < item.1 {
                 return self.end("rollback").await.map(|()| false);
             }
+            let writes = seats.iter().map(|seat| with_values(&format!("{insert}; {delete};"), seat));
+            self.move_seats(&writes.collect::<String>()).await?;
         }
         self.end("commit").await.map(|()| true)
     }
@@ -182,64 +201,47 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// Step 3, which the job repeats.
-    pub(super) async fn pay(&mut self, order: Order) -> Result<(), Stop> {
-        let [status, paid] = self.block("pay");
-        if self.read(&status).await?["status"] != "reserved" {
-            return Ok(());
-        }
-        if order.is_declined {
-            let from_reserved =
-                |sql: &str| sql.replace("'paid'", "'reserved'").replace("'cancelled'", "'declined'");
-            return self.return_seats(order, from_reserved).await;
-        }
-        self.call_gateway("", 1).await?;
-        self.run(&paid).await.map(drop)
-    }
-
     pub(super) async fn cancel(&mut self, order: Order) -> Result<(), Stop> {
         if self.find(order).await? {
-            self.return_seats(order, str::to_owned).await?;
-            self.refund().await?;
+            self.return_seats(str::to_owned).await?;
+            self.move_money("refund").await?;
             self.answer(order).await?;
         }
         Ok(())
     }
 
-    async fn return_seats(&mut self, order: Order, adapt: fn(&str) -> String) -> Result<(), Stop> {
-        let [begin, change_status, update, delete, _] = self.block("cancel");
+    pub(super) async fn return_seats(&mut self, adapt: fn(&str) -> String) -> Result<(), Stop> {
+        let [begin, change_status, update, free, delete, _] = self.block("cancel");
         if !self.begin(&begin, &adapt(&change_status)).await? {
             return Ok(());
         }
-        for item in self.events("cancel", order) {
+        let cart = self.world.carts.borrow().get(&self.id()).copied().unwrap_or_default();
+        for item in self.events("cancel", cart) {
             self.choose(item);
             self.update_event(&update, &Row::new()).await?;
-            self.run(&delete).await?;
         }
+        self.move_seats(&format!("{free}; {delete}")).await?;
         self.end("commit").await
     }
 
-    /// The job repeats this, too.
-    pub(super) async fn refund(&mut self) -> Result<(), Stop> {
-        let [status, refunded] = self.block("refund");
-        if self.read(&status).await?["status"] == "cancelled" {
-            self.call_gateway("refund-", -1).await?;
-            self.run(&refunded).await?;
-        }
-        Ok(())
+    /// These writes happen while the event's row is locked, so only a writer that ignores that row can notice them.
+    async fn move_seats(&mut self, writes: &str) -> Result<(), Stop> {
+        self.step(self.meets_careless_writer).await?;
+        let sql = with_values(writes, &self.values);
+        self.session.write(&sql).await.map(drop).map_err(|error| stop(&sql, &error))
     }
 
     /// Makes this the purchase of the next steps. Returns `false` if the buyer has none with this cart.
-    pub(super) async fn find(&mut self, order: Order) -> Result<bool, Stop> {
+    async fn find(&mut self, order: Order) -> Result<bool, Stop> {
         let (buyer, cart) = (order.buyer, order.cart_as_json());
         let found = self
             .read(&format!("select id from purchase where buyer = '{buyer}' and cart = '{cart}'"))
             .await?;
-        Ok(found.get("id").map(|id| self.set("id", format!("'{id}'"))).is_some())
+        Ok(found.get("id").map(|id| self.set_text("id", id)).is_some())
     }
 
     async fn answer(&mut self, order: Order) -> Result<(), Stop> {
-        let status = self.read(&self.block::<2>("pay")[0]).await?.remove("status").unwrap();
+        let status = self.read("select status from purchase where id = $id").await?.remove("status").unwrap();
         self.world.answers.borrow_mut().push((order, status));
         Ok(())
     }
@@ -311,24 +313,19 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// The gateway ignores a key that it knows.
-    async fn call_gateway(&mut self, prefix_of_key: &str, amount: i64) -> Result<(), Stop> {
-        self.step(self.shares_purchase).await?;
-        let id = self.values["id"].trim_matches('\'');
-        self.world.ledger.borrow_mut().entry(format!("{prefix_of_key}{id}")).or_insert((id.into(), amount));
-        Ok(())
-    }
-
-    async fn run(&mut self, statement: &str) -> Result<u64, Stop> {
+    pub(super) async fn run(&mut self, statement: &str) -> Result<u64, Stop> {
         let sql = self.before(statement).await?;
         self.session.write(&sql).await.map_err(|error| stop(&sql, &error))
     }
 
     /// Returns the first row, which is empty if there is none.
-    async fn read(&mut self, statement: &str) -> Result<Row, Stop> {
+    pub(super) async fn read(&mut self, statement: &str) -> Result<Row, Stop> {
+        Ok(self.read_all(statement).await?.into_iter().next().unwrap_or_default())
+    }
+
+    pub(super) async fn read_all(&mut self, statement: &str) -> Result<Vec<Row>, Stop> {
         let sql = self.before(statement).await?;
-        let rows = self.session.read(&sql).await.map_err(|error| stop(&sql, &error))?;
-        Ok(rows.into_iter().next().unwrap_or_default())
+        self.session.read(&sql).await.map_err(|error| stop(&sql, &error))
     }
 
     /// Waits for the turn of a statement, and returns it with its values.
@@ -338,7 +335,7 @@ impl<'a> Program<'a> {
         Ok(with_values(statement, &self.values))
     }
 
-    async fn step(&mut self, can_be_noticed: bool) -> Result<(), Stop> {
+    pub(super) async fn step(&mut self, can_be_noticed: bool) -> Result<(), Stop> {
         self.steps_until_crash = self.steps_until_crash.checked_sub(1).ok_or(Stop::Crash)?;
         if can_be_noticed {
             self.session.turn().await;
@@ -347,15 +344,15 @@ impl<'a> Program<'a> {
     }
 
     /// Returns the cart in the order that the comments of this block demand.
-    fn events(&self, block: &str, order: Order) -> Vec<(i64, i64)> {
-        let mut cart = order.cart.to_vec();
+    fn events(&self, block: &str, cart: &[(i64, i64)]) -> Vec<(i64, i64)> {
+        let mut cart = cart.to_vec();
         if self.recipes[block].contains("by rising event_id") {
             cart.sort_unstable();
         }
         cart
     }
 
-    fn block<const STATEMENTS: usize>(&self, name: &str) -> [String; STATEMENTS] {
+    pub(super) fn block<const STATEMENTS: usize>(&self, name: &str) -> [String; STATEMENTS] {
         statements(&self.recipes[name])
             .try_into()
             .unwrap_or_else(|found| panic!("{name} has changed: {found:?}"))
@@ -364,6 +361,14 @@ impl<'a> Program<'a> {
     fn choose(&mut self, (event, quantity): (i64, i64)) {
         self.set("event_id", event);
         self.set("quantity", format!("({quantity})"));
+    }
+
+    pub(super) fn id(&self) -> String {
+        self.values["id"].trim_matches('\'').to_owned()
+    }
+
+    pub(super) fn set_text(&mut self, name: &str, text: &str) {
+        self.set(name, format!("'{text}'"));
     }
 
     fn set(&mut self, name: &str, value: impl ToString) {

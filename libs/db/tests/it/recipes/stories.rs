@@ -7,6 +7,7 @@ use Action::*;
 use super::orders::{Orders, Row, Session, Stage};
 use super::pages::Recipes;
 use super::shop::{Order, Program, Stop, Way, World};
+use super::tables::{check_seats, open_events};
 
 #[derive(Clone, Copy)]
 enum Action {
@@ -34,8 +35,8 @@ pub(super) struct Story {
 const WAYS: [Way; 6] =
     [Way::Plain, Way::RowLock, Way::Serializable, Way::Version, Way::TokenFirst, Way::WithoutVersion];
 
-const fn order(buyer: &'static str, cart: &'static [(i64, i64)]) -> Order {
-    Order { buyer, cart, is_declined: false }
+pub(super) const fn order(buyer: &'static str, cart: &'static [(i64, i64)]) -> Order {
+    Order { buyer, cart, card: "visa", amount: 100 }
 }
 
 const ANA: Order = order("ana", &[(1, 1)]);
@@ -43,19 +44,21 @@ const BEN: Order = order("ben", &[(1, 1)]);
 const CLEO: Order = order("cleo", &[(1, 1)]);
 const ANAS_CART: Order = order("ana", &[(2, 1), (1, 1)]);
 const BENS_CART: Order = order("ben", &[(1, 1), (2, 1)]);
-const DECLINED: Order = Order { is_declined: true, ..ANA };
+const DECLINED: Order = Order { card: "declined", ..ANA };
 
 /// Numbers the seat by counting, and does not look at the stock.
 const CARELESS_SALE: &str = "begin;
-    insert into purchase (buyer, purchase_key, cart) values ('eve', 'key', '{}');
+    insert into purchase (buyer, purchase_key, cart, card, amount) values ('eve', 'key', '{}', '', 0);
     insert into ticket select 1, (select count(*) + 1 from ticket), id from purchase where buyer = 'eve';
+    delete from free_seat where (event_id, seat) in (select event_id, seat from ticket);
     commit";
 /// As Django's `save()` does.
 const OLD_COUNTER: &str = "select available from event where event_id = 1;
     update event set available = $available_read where event_id = 1";
 /// As Django does with a filter on a related table.
 const NO_CONDITION: &str = "update event set available = available - 1 where event_id = 1";
-const NO_KEY: &str = "insert into purchase (buyer, cart) values ('eve', '{}') on conflict do nothing";
+const NO_KEY: &str =
+    "insert into purchase (buyer, cart, card, amount) values ('eve', '{}', '', 0) on conflict do nothing";
 
 const fn story(
     name: &'static str,
@@ -96,20 +99,8 @@ pub(super) const STORIES: &[Story] = &[
 
 const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
     array(select (buyer, cart, status)::text from purchase order by 1) as purchases,
-    array(select (event_id, seat, buyer)::text from ticket join purchase on id = purchase_id order by 1) as tickets";
-
-/// The shop does not need this. It tells the test that a paused holder has written after its successor.
-const WATCH_TOKENS: &str = "
-    create function watch() returns trigger language plpgsql as $$ begin
-        if new.fencing_token < old.fencing_token then raise 'an older token was accepted'; end if;
-        return new;
-    end $$;
-    create trigger watch before update on event for each row execute function watch()";
-
-pub(super) async fn create_tables(stage: &mut Stage, recipes: &Recipes) {
-    let drop = "drop table if exists ticket, seat, purchase, event; drop function if exists watch";
-    stage.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
-}
+    array(select (event_id, seat, buyer)::text from ticket join purchase on id = purchase_id order by 1) as tickets,
+    array(select f::text from free_seat f order by 1) as free_seats";
 
 impl Story {
     /// For the stories in which two purchases meet at the seats.
@@ -149,7 +140,7 @@ impl Story {
         recipes: &Recipes,
         ways: [Way; 2],
     ) -> Result<usize, String> {
-        stage.alone().write("vacuum event, seat, purchase, ticket").await.unwrap(); // deleted rows slow each read down
+        stage.alone().write("vacuum event, seat, free_seat, purchase, ticket").await.unwrap(); // deleted rows slow each read down
         let (mut orders, mut outcomes, mut tried) = (Orders::new(CONTENT), HashSet::new(), 0);
         while orders.advance() {
             let run = Run { story: self, recipes, world: World::default() };
@@ -229,14 +220,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn begin(&self, stage: &mut Stage) -> Result<(), String> {
-        let empty = "delete from ticket; delete from purchase; delete from seat; delete from event";
-        stage.alone().write(empty).await.unwrap();
-        for event in [1, 2] {
-            Program::new(stage.alone(), self.recipes, &self.world)
-                .open(event, self.story.seats)
-                .await
-                .unwrap();
-        }
+        open_events(stage, self.recipes, self.story.seats).await;
         self.alone(stage, Way::Plain, self.story.before).await
     }
 
@@ -245,8 +229,9 @@ impl Run<'_> {
         let mut program = Program::new(session, self.recipes, &self.world);
         program.way = ways[who];
         program.shares_purchase = orders_of(own).any(|a| orders_of(other).any(|b| a.buyer == b.buyer));
+        program.meets_careless_writer = self.has_careless_writer();
         let returns_seats =
-            other.iter().any(|it| matches!(it, Cancel(_) | Buy(Order { is_declined: true, .. })));
+            other.iter().any(|it| matches!(it, Cancel(_) | Buy(Order { card: "declined", .. })));
         program.trusts_read = match (ways[who], ways[1 - who]) {
             (Way::Version | Way::TokenFirst, _) if self.has_careless_writer() => false,
             (Way::Version, other) => other != Way::WithoutVersion,
@@ -273,13 +258,7 @@ impl Run<'_> {
         let orders: Vec<_> = orders_of(&[before, together[0], together[1]].concat()).collect();
 
         // 1. The job alone ends each purchase that holds seats or money.
-        for &order in &orders {
-            let mut job = Program::new(stage.alone(), self.recipes, &self.world);
-            if job.find(order).await.unwrap() {
-                job.pay(order).await.unwrap();
-                job.refund().await.unwrap();
-            }
-        }
+        Program::new(stage.alone(), self.recipes, &self.world).run_job().await.unwrap();
         let statuses = self.check(stage).await?;
         if statuses.contains("reserved") || statuses.contains("cancelled") {
             return Err(format!("the job leaves {statuses}"));
@@ -318,28 +297,7 @@ impl Run<'_> {
 
     /// Checks what must hold whenever no request runs. Returns the statuses of the buyers' purchases, sorted.
     async fn check(&self, stage: &mut Stage) -> Result<String, String> {
-        const EVENTS: &str =
-            "select available, (select count(*) from ticket t where t.event_id = e.event_id) as sold
-            from event e";
-        const PURCHASES: &str =
-            "select id, buyer, cart, status, (select jsonb_object_agg(event_id, count) from
-                (select event_id, count(*) from ticket where purchase_id = id group by 1) t) as tickets
-            from purchase order by status";
-        for event in stage.alone().read(EVENTS).await.unwrap() {
-            let [available, sold] = ["available", "sold"].map(|name| event[name].parse::<i64>().unwrap());
-            if sold > self.story.seats {
-                return Err(format!("oversold: {event:?}"));
-            } else if available < 0 {
-                return Err(format!("negative stock: {event:?}"));
-            } else if available + sold != self.story.seats && !self.has_careless_writer() {
-                return Err(format!("the counter disagrees with the tickets: {event:?}"));
-            }
-        }
-        let mut purchases = stage.alone().read(PURCHASES).await.unwrap();
-        if purchases.iter().map(|it| &it["buyer"]).collect::<HashSet<_>>().len() < purchases.len() {
-            return Err("one key has two purchases".into());
-        }
-        purchases.retain(|purchase| purchase["buyer"] != "eve");
+        let purchases = check_seats(stage, self.story.seats, !self.has_careless_writer()).await?;
         for purchase in &purchases {
             self.check_purchase(purchase).map_err(|why| format!("{why}: {purchase:?}"))?;
         }
@@ -348,12 +306,7 @@ impl Run<'_> {
 
     fn check_purchase(&self, purchase: &Row) -> Result<(), String> {
         let status = purchase["status"].as_str();
-        if purchase.get("tickets") != matches!(status, "reserved" | "paid").then_some(&purchase["cart"]) {
-            return Err("it has the tickets of another status or cart".into());
-        }
-        let ledger = self.world.ledger.borrow();
-        let paid: i64 =
-            ledger.values().filter(|(id, _)| *id == purchase["id"]).map(|(_, amount)| amount).sum();
+        let paid = self.world.gateway.borrow().kept(&purchase["id"]);
         let expected = match status {
             "paid" => 1..=1,
             "reserved" | "cancelled" => 0..=1, // the call to the gateway may be done

@@ -1,0 +1,69 @@
+//! Creates and fills the tables of the manual's shop, and checks that their seats, tickets and counters agree.
+
+use std::collections::HashSet;
+
+use super::orders::{Row, Stage};
+use super::pages::Recipes;
+use super::shop::{Program, World};
+
+/// The shop does not need this. It tells the test that a paused holder has written after its successor.
+const WATCH_TOKENS: &str = "
+    create function watch() returns trigger language plpgsql as $$ begin
+        if new.fencing_token < old.fencing_token then raise 'an older token was accepted'; end if;
+        return new;
+    end $$;
+    create trigger watch before update on event for each row execute function watch()";
+
+pub(super) async fn create_tables(stage: &mut Stage, recipes: &Recipes) {
+    let drop = "drop table if exists ticket, free_seat, seat, purchase, event; drop function if exists watch";
+    stage.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
+}
+
+/// Empties the tables, and opens the events 1 and 2.
+pub(super) async fn open_events(stage: &mut Stage, recipes: &Recipes, seats: i64) {
+    let empty =
+        ["ticket", "purchase", "free_seat", "seat", "event"].map(|table| format!("delete from {table};"));
+    stage.alone().write(&empty.concat()).await.unwrap();
+    for event in [1, 2] {
+        Program::new(stage.alone(), recipes, &World::default()).open(event, seats).await.unwrap();
+    }
+}
+
+/// Checks that the counters, the free seats and the tickets agree. Returns the buyers' purchases, sorted by status.
+pub(super) async fn check_seats(
+    stage: &mut Stage,
+    seats: i64,
+    trusts_counter: bool,
+) -> Result<Vec<Row>, String> {
+    const EVENTS: &str =
+        "select available, (select count(*) from ticket t where t.event_id = e.event_id) as sold,
+        (select count(*) from free_seat f where f.event_id = e.event_id) as free from event e";
+    const PURCHASES: &str = "select id, buyer, cart, status, (select jsonb_object_agg(event_id, count) from
+            (select event_id, count(*) from ticket where purchase_id = id group by 1) t) as tickets
+        from purchase order by status";
+    for event in stage.alone().read(EVENTS).await.unwrap() {
+        let [available, sold, free] =
+            ["available", "sold", "free"].map(|name| event[name].parse::<i64>().unwrap());
+        if sold > seats {
+            return Err(format!("oversold: {event:?}"));
+        } else if available < 0 {
+            return Err(format!("negative stock: {event:?}"));
+        } else if available + sold != seats && trusts_counter {
+            return Err(format!("the counter disagrees with the tickets: {event:?}"));
+        } else if free + sold != seats {
+            return Err(format!("the free seats disagree with the tickets: {event:?}"));
+        }
+    }
+    let mut purchases = stage.alone().read(PURCHASES).await.unwrap();
+    if purchases.iter().map(|it| &it["buyer"]).collect::<HashSet<_>>().len() < purchases.len() {
+        return Err("one key has two purchases".into());
+    }
+    purchases.retain(|purchase| purchase["buyer"] != "eve");
+    for purchase in &purchases {
+        let has_seats = matches!(purchase["status"].as_str(), "reserved" | "paid");
+        if purchase.get("tickets") != has_seats.then_some(&purchase["cart"]) {
+            return Err(format!("it has the tickets of another status or cart: {purchase:?}"));
+        }
+    }
+    Ok(purchases)
+}
