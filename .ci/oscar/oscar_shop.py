@@ -15,11 +15,16 @@ HERE = Path(__file__).resolve().parent
 VENV = HERE.parent.parent / "target/oscar"
 PSQL = ["psql", "--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--set=ON_ERROR_STOP=1"]
 DEADLINE_S = 300
-WAIT_FOR_TOO_MANY_BUYERS = """
+STOP_AT_THE_LAST_SEAT = """
+create or replace function stop_at_the_last_seat() returns trigger language plpgsql as $$ begin
+  perform pg_advisory_xact_lock_shared(1) from partner_stockrecord where num_in_stock - num_allocated = 1;
+  return null;
+end $$;
+create trigger stop before update on partner_stockrecord execute function stop_at_the_last_seat()
+"""
+WAIT_FOR_TWO_BUYERS = """
 do $$ begin
-  while (select count(*) from pg_stat_activity
-         where datname = current_database() and wait_event_type = 'Lock' and query like 'UPDATE "partner_stockrecord"%')
-        <= (select num_in_stock from partner_stockrecord)
+  while (select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'advisory') < 2
   loop
     perform pg_sleep(0.05), pg_stat_clear_snapshot();
   end loop;
@@ -41,12 +46,14 @@ class Shop:
 
     @contextlib.contextmanager
     def certain_race(self):
-        """Locks the row of the stock until more buyers than seats have passed oscar's check, and wait to update it."""
-        steps = ["-c", "select 'locked' from partner_stockrecord for no key update", "-c", WAIT_FOR_TOO_MANY_BUYERS]
+        """Delays the update of the stock until two buyers have passed oscar's check for the last seat."""
+        sql(self.database, STOP_AT_THE_LAST_SEAT)
+        steps = ["-c", "select 'locked' from pg_advisory_xact_lock(1)", "-c", WAIT_FOR_TWO_BUYERS]
         with process([*PSQL, "--single-transaction", *steps, self.database], stdout=subprocess.PIPE) as holder:
             assert holder.stdout.readline() == b"locked\n"
             yield
             assert holder.wait(60) == 0
+        sql(self.database, "drop trigger stop on partner_stockrecord")
 
 
 @contextlib.contextmanager

@@ -16,7 +16,7 @@ import { race, show, SEATS } from './race/run.js';
 
 /** @type {import('./race/buyer.js').Shop} Each step is optional: remove the slashes of those that you need. */
 const shop = {
-  // Runs once, before the first buyer.
+  // Runs before the first buyer of each round.
   // reset() { http.post('http://127.0.0.1:3000/reset', JSON.stringify({ seats: SEATS })); },
 
   // Runs before each purchase, and may change its method, url, body and headers. Each buyer has its own cookies.

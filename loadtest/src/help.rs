@@ -46,6 +46,8 @@ pub(crate) const HELP: Help = Help {
                 ("--buyers N", "Buyers [default: 20 more than the seats]"),
                 ("--count URL", "Read the true number of tickets from this URL"),
                 ("--count-command CMD", "Or from a command, such as psql"),
+                ("--rounds N", "Repeat the test; needs --reset"),
+                ("--reset URL", "Send a POST to this URL before each round"),
                 ("--init FILE", "Write a script, for a shop with a login or a cart"),
             ],
             examples: &[r#"loadtest race http://127.0.0.1:3000/buy --seats 10 -d '{"user": {buyer}}'"#],

@@ -2,10 +2,11 @@
 //!
 //! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` give the same one. This module
 //! runs it with `loadtest run` in another process. That process has its own environment, because variables such as `BODY` or
-//! `K6_VUS`, and the configuration file of k6, would change the test.
+//! `K6_VUS`, and the configuration file of k6, would change the test. With a reset, each round is one such process.
 
 mod count;
 mod files;
+mod reset;
 mod variables;
 
 use std::path::Path;
@@ -19,10 +20,21 @@ use kit_output::{errln, out, outln};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStderr, Command};
 
+use self::reset::Reset;
 use crate::cli::RaceArgs;
 
 /// Names the file to which the script writes `pass`, `fail` or `unknown`.
 const VERDICT_FILE: &str = "VERDICT_FILE";
+/// The number of the round. In round 0, the script only checks the reset.
+const ROUND: &str = "ROUND";
+
+/// Each value is the exit status.
+#[derive(Clone, Copy, PartialEq)]
+enum Verdict {
+    Pass = 0,
+    Fail = 1,
+    Unknown = 2,
+}
 
 /// Runs the script, or writes it for `--init`. Returns the exit status.
 pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
@@ -30,9 +42,11 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         return init(path).map(|()| 0);
     }
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let (built_in, verdict) = (folder.path().join("own-shop.js"), folder.path().join("verdict"));
+    let built_in = folder.path().join("own-shop.js");
     match &args.script {
-        Some(path) => files::check(path, args.count.is_some() || args.count_command.is_some())?,
+        Some(path) => {
+            files::check(path, args.count.is_some() || args.count_command.is_some(), has_rounds(args))?;
+        }
         None => files::write(&built_in)?,
     }
     let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
@@ -41,22 +55,83 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     if let Some(counter) = &counter {
         command.env("COUNT_URL", &counter.url).env("COUNT_IS_COMMAND", "1");
     }
-    let mut child = command.env(VERDICT_FILE, &verdict).spawn().context("cannot start `loadtest run`")?;
+    let (verdict, report) = if has_rounds(args) {
+        run_rounds(args, &mut command).await?
+    } else {
+        run_once(args, &mut command).await?
+    };
+    out!("{report}");
+    if verdict == Verdict::Pass && has_rounds(args) {
+        // In round 2, the rush is at all seats that are left.
+        let times = match args.rounds - u32::from(args.rounds > 1 && args.seats > Some(1)) {
+            1 => "once".to_owned(),
+            times => format!("{times} times"),
+        };
+        outln!("The last seat was contested {times}. A short race needs several rounds.");
+    } else if verdict == Verdict::Pass {
+        outln!("To repeat it, add --rounds 10, and --reset URL or --reset-command 'COMMAND'.");
+    }
+    Ok(verdict as u8)
+}
+
+fn has_rounds(args: &RaceArgs) -> bool {
+    args.rounds > 1 || args.reset.is_some() || args.reset_command.is_some()
+}
+
+/// Returns the verdict and the report of the first round that does not pass, or of the last one.
+async fn run_rounds(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(Verdict, String)> {
+    let reset = Reset::of(args)?;
+    command.envs(reset.is_none().then_some(("NEEDS_RESET", "1")));
+    let mut run_round = async |round: u32| {
+        OptionFuture::from(reset.as_ref().map(Reset::run)).await.transpose()?;
+        run_once(args, command.env(ROUND, round.to_string())).await
+    };
+    // A reset that leaves too many seats would look like an oversell. Without a race, only the reset can be the cause.
+    let (verdict, report) = run_round(0).await?;
+    if verdict != Verdict::Pass {
+        return Ok((Verdict::Unknown, format!("{report}\n{}", about_failed_check(args))));
+    }
+    outln!("The reset was checked with buyers who came one by one.");
+    let mut round = 1;
+    loop {
+        let (verdict, report) = run_round(round).await?;
+        let title = format!("Round {round} of {}", args.rounds);
+        if verdict != Verdict::Pass || round == args.rounds {
+            return Ok((verdict, format!("{title}:\n\n{report}")));
+        }
+        outln!("{title}: no oversell.");
+        round += 1;
+    }
+}
+
+fn about_failed_check(args: &RaceArgs) -> String {
+    let seats = args.seats.unwrap_or_default();
+    format!(
+        "Unknown: the check of the reset has failed, so no round was run.\n\
+         Buyers came one by one. The shop must sell to exactly {seats}, and refuse the next.\n\
+         If it shows an earlier buyer the same ticket again, add --count.\n"
+    )
+}
+
+/// Runs the script. Returns its verdict and its report.
+async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(Verdict, String)> {
+    // Each round has a new file, so that none can take over the verdict of an earlier one.
+    let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
+    let mut child = command.env(VERDICT_FILE, file.path()).spawn().context("cannot start `loadtest run`")?;
     let log = child.stderr.take().context("`loadtest run` has no log")?;
     let (failure, ended) = tokio::try_join!(pass_on(log), child.wait_with_output())?;
 
     let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
-    let status = match fs::read_to_string(verdict).as_deref() {
-        Ok("pass") if ended.status.success() => 0,
-        Ok("fail") => 1,
-        Ok("unknown") if is_complete => 2,
+    let verdict = match fs::read_to_string(file.path()).as_deref() {
+        Ok("pass") if ended.status.success() => Verdict::Pass,
+        Ok("fail") => Verdict::Fail,
+        Ok("unknown") if is_complete => Verdict::Unknown,
         _ if failure.is_empty() => bail!("the script has ended without a verdict ({})", ended.status),
         _ if args.script.is_some() => bail!("{}", failure.join("\n")),
         // The lines of the built-in script mean nothing to the user.
         _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
     };
-    out!("{}", String::from_utf8_lossy(&ended.stdout));
-    Ok(status)
+    Ok((verdict, String::from_utf8_lossy(&ended.stdout).into_owned()))
 }
 
 fn init(path: &Path) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
 
 /**
  * @import { Response } from 'k6/http'
- * @typedef {'first' | 'repeat' | 'rush' | 'rest' | 'replay'} Step
+ * @typedef {'first' | 'repeat' | 'crowd' | 'rush' | 'rest' | 'replay'} Step
  * @typedef {object} Answer
  * @property {{number: number, seat: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
@@ -16,17 +16,21 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
  * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
  * @property {string} text for people
+ * @property {string[]} echoes its words that the request also has
  */
 
 const TEXT_MAX = 20_000;
 
 /** @param {Response} res @param {Answer['buyer'] & {key: string}} buyer @param {Step} step @param {boolean} [isSale] @returns {Answer} */
 export function answerOf(res, { number, seat, key }, step, isSale) {
-  const has = (/** @type {string} */ text) => text && `${res.body ?? ''}\n${redirectOf(res)}`.includes(text);
+  const whole = `${res.body ?? ''}\n${redirectOf(res)}`;
+  const hasRefusedText = REFUSED_TEXT && whole.includes(REFUSED_TEXT);
+  // The last sale may also say "sold out". But "booked" within "fully booked" is no sale.
+  const hasSoldText = SOLD_TEXT && (REFUSED_TEXT?.includes(SOLD_TEXT) ? whole.replaceAll(REFUSED_TEXT, ' ') : whole).includes(SOLD_TEXT);
   /** @type {Answer['stated']} */
   let stated = null;
-  if (has(REFUSED_TEXT) || isSale === false) stated = 'refusal';
-  else if (isSale || (res.status < 300 && has(SOLD_TEXT))) stated = 'sale';
+  if ((hasSoldText && res.status < 500) || (isSale && !hasRefusedText)) stated = 'sale';
+  else if (hasRefusedText || isSale === false) stated = 'refusal';
   const isNamed = stated !== null;
   // After a redirect, the status is that of another page.
   if (res.status >= 400 && res.status < 500 && !redirectOf(res)) stated ??= 'refusal';
@@ -37,9 +41,12 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const form = `${res.status} ${[...new Set(fields)].sort()}`;
   // What the buyer has sent is not an id. A short value stays, because it may equal an id by chance.
   const words = wordsOf([['url', redirectOf(res)], ...leaves], [key, ...secretsOf(res)].filter((sent) => sent.length >= 8));
-  const obstacle = stated === 'sale' ? undefined : obstacleOf(res);
-  const reason = has(REFUSED_TEXT) ? 'sold out' : obstacle;
-  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, reason, form, words, text: show(res, 2000) };
+  const text = show(res, 2000);
+  const request = res.request.url + res.request.body;
+  const echoes = (text.match(/[\p{L}\d]+/gu) ?? []).filter((word) => request.includes(word) || request.includes(encodeURI(word)));
+  const cause = hasRefusedText ? 'sold out' : obstacleOf(res);
+  const reason = stated === 'sale' ? undefined : cause;
+  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, reason, form, words, text, echoes };
 }
 
 /** Whether the shop may or may not have sold a ticket. @param {{status: number, stated?: Answer['stated']}} answer */

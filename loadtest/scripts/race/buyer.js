@@ -7,13 +7,13 @@ import { BODY, HEADERS, METHOD, URLS } from './settings.js';
 import { unknown } from './thresholds.js';
 
 /**
- * @import { Params, RequestBody as Body, Response } from 'k6/http'
+ * @import { ObjectBatchRequest, Params, RequestBody as Body, Response } from 'k6/http'
  * @typedef {{method: string, url: string, body: Body, headers: Record<string, string>}} Purchase
  * @typedef {ReturnType<typeof newBuyer>} Buyer
  * @typedef {{reset?(): void, prepare?(buyer: Buyer, purchase: Purchase): Response | void, isSale?(res: Response): boolean,
  *   countTickets?(): unknown, hasNamedSeats?: boolean}} Shop
- * @import { Answer } from './answer.js'
- * @typedef {(step: Answer['step'], copies?: number, meetingPoint?: string) => Answer[]} Send sends one purchase, again with each call
+ * @import { Answer, Step } from './answer.js'
+ * @typedef {{request?(meetingPoint: string): ObjectBatchRequest, read(res: Response, step: Step): Answer}} Prepared
  */
 
 const TIMEOUT_CODE = 1050;
@@ -54,7 +54,7 @@ export function doubt(reason) {
   note({ doubt: reason });
 }
 
-/** Takes the earlier steps. If one refuses, that is the answer to the purchase. @param {Shop} shop @param {Buyer} buyer @returns {Send} */
+/** Takes the earlier steps. If one refuses, that is the answer. @param {Shop} shop @param {Buyer} buyer @returns {Prepared} */
 export function prepare(shop, buyer) {
   /** @type {Purchase} */
   const purchase = { method: METHOD, url: buyer.url, body: fill(BODY, buyer), headers: { 'idempotency-key': buyer.key } };
@@ -63,7 +63,7 @@ export function prepare(shop, buyer) {
   if (refusal) {
     if (refusal.status === undefined) throw new Error('prepare() returns nothing, or the response that refuses the buyer');
     if (isLost(answerOf(refusal, buyer, 'first'))) throw new Error(`an earlier step got ${show(refusal)}`);
-    return (step) => [record(answerOf(refusal, buyer, step, false))];
+    return { read: (_, step) => answerOf(refusal, buyer, step, false) };
   }
   const { method, body } = purchase;
   /** @type {Record<string, string>} k6 sends an object as a form. */
@@ -73,25 +73,35 @@ export function prepare(shop, buyer) {
     if (value === '') delete headers[name.toLowerCase()];
     else headers[name.toLowerCase()] = value;
   }
-  let turn = buyer.number;
   let calls = 0;
   const ownUrl = purchase.url.startsWith('/') ? buyer.origin + purchase.url : purchase.url;
-  const nextUrl = () => (ownUrl === buyer.url ? fill(URLS[turn++ % URLS.length], buyer) : ownUrl);
-  return (step, copies = 1, meetingPoint = '') => {
-    const retry = calls++;
-    const params = { headers, jar: buyer.jar, tags: { name: 'purchase', ...(meetingPoint && { together: meetingPoint }) } };
-    return http.batch(Array.from({ length: copies }, () => ({ method, url: nextUrl(), body, params }))).map((res) => {
+  return {
+    request(meetingPoint) {
+      const tags = { name: 'purchase', ...(meetingPoint && { together: meetingPoint }) };
+      const next = fill(URLS[(buyer.number + calls++) % URLS.length], buyer);
+      return { method, url: ownUrl === buyer.url ? next : ownUrl, body, params: { headers, jar: buyer.jar, tags } };
+    },
+    read(res, step) {
       if (res.error_code === TIMEOUT_CODE) doubt('A purchase has timed out, and the shop may still sell its ticket.');
       const isSale = shop.isSale && !isLost(res) ? Boolean(shop.isSale(res)) : undefined;
-      return record({ ...answerOf(res, buyer, step, isSale), retry });
-    });
+      return { ...answerOf(res, buyer, step, isSale), retry: calls - 1 };
+    },
   };
 }
 
-/** @param {Answer} answer */
-function record(answer) {
-  note({ answer });
-  return answer;
+/** Sends these purchases at once. @param {Prepared[]} purchases @param {Step} step */
+export function send(purchases, step, meetingPoint = '') {
+  const responses = http.batch(purchases.flatMap(({ request }) => request?.(meetingPoint) ?? []));
+  let next = 0;
+  const answers = purchases.map(({ request, read }) => read(responses[request ? next++ : -1], step));
+  for (const answer of answers) note({ answer });
+  return answers;
+}
+
+/** Buys alone. @param {Shop} shop @param {Buyer} buyer @param {Step} step @param {boolean} hasKeys @param {number} [retriesMax] */
+export function buy(shop, buyer, step, hasKeys, retriesMax) {
+  const purchase = prepare(shop, buyer);
+  return withRetries(send([purchase], step), purchase, hasKeys, retriesMax);
 }
 
 // If all retries of one buyer have failed, the later buyers of the same step make none.
@@ -99,16 +109,18 @@ let retriesHelp = true;
 
 /**
  * Returns these answers, and those of the retries that they need.
- * @param {Answer[]} first @param {Send} send @param {boolean} hasKeys whether the shop has answered a repeat with the same id
+ * @param {Answer[]} first @param {Prepared} purchase @param {boolean} hasKeys whether the shop has answered a repeat with the same id
  */
-export function withRetries(first, send, hasKeys = false, retriesMax = 10) {
+export function withRetries(first, purchase, hasKeys = false, retriesMax = 10) {
   /** @param {Answer} answer */
   const needsRetry = ({ status, isNamed }) => (status ? !isNamed && (status === 429 || status >= 500) : hasKeys);
   const answers = [...first];
+  const { step } = first[0];
   for (let retry = 1; retriesHelp && answers.every(needsRetry); retry++) {
-    sleep(retry * (0.15 + Math.random() / 10));
+    // The buyers of the crowd retry one by one, so their pauses would add up.
+    if (retry > 1 || step !== 'crowd') sleep(retry * (0.15 + Math.random() / 10));
     // The first retry is another rush. Later ones are spread out, so that a busy shop can answer.
-    const [answer] = send(first[0].step, 1, retry === 1 && first[0].step === 'rush' ? 'the first retry' : '');
+    const [answer] = send([purchase], step, retry === 1 && step === 'rush' ? 'the first retry' : '');
     answers.push(answer);
     // A 500 that stays may be the shop's way to refuse.
     retriesHelp = !needsRetry(answer) || retry < Math.min(retriesMax, answer.status === 500 ? 3 : Infinity);

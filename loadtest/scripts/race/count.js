@@ -3,6 +3,7 @@
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { fill, newBuyer, originOf } from './buyer.js';
+import { note } from './notes.js';
 import { COUNT_URL, COUNT_WAIT_S, HEADERS, URLS } from './settings.js';
 import { amount, leavesOf, oneLine, parseJson } from './text.js';
 
@@ -27,17 +28,19 @@ export function readCount(shop) {
   return numberIn(String(value), 'the field behind the # of the count');
 }
 
-/** Reads the count until it is stable. A queue gets more time while tickets are missing. @param {Shop} shop @param {number} expected */
-export function stableCount(shop, expected) {
+/** Waits until the count is stable or `enough`, and longer while tickets are missing. @param {Shop} shop @param {number} expected */
+export function stableCount(shop, expected, enough = Infinity) {
   let count = readCount(shop);
   const start = Date.now();
   let changedAt = start;
   let longestPauseMs = 0;
   while (Date.now() - start < LIMIT_MS) {
+    if (count >= enough) return count;
     sleep(0.1);
     const pauseMs = Date.now() - changedAt;
     const next = readCount(shop);
     if (next !== count) {
+      note({ isLate: true });
       count = next;
       changedAt = Date.now();
       longestPauseMs = Math.max(longestPauseMs, pauseMs);

@@ -1,9 +1,9 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
-import { BUYERS, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
+import { ROUND, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
-import { ofKind } from './tickets.js';
+import { buyersOf, ofKind } from './tickets.js';
 import { judge } from './verdict.js';
 
 /** @import { Reading } from './shapes.js' */
@@ -27,14 +27,18 @@ export function report(data, shop) {
     !VERDICT_FILE && meetsThresholds !== (result === 'pass') &&
       'The thresholds, and so the exit status, differ from this verdict. Use `loadtest race`.',
   ];
+  // `loadtest race` sums up the rounds.
+  const isSinglePass = result === 'pass' && !__ENV.ROUND;
   const sentences = [
     aboutSeats(verdict),
     aboutRepeats(verdict),
     !shop.hasCount && verdict.hasSucceeded &&
       `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
+    isSinglePass && SEATS < TWICE + 3 && 'Too few seats were left to test for a lost update.',
+    isSinglePass && 'The last seat was contested once. A short race needs several runs.',
     verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
-  const paragraphs = [table(verdict), wrap(aboutRun(verdict)), wrap(advice), wrap(sentences)];
+  const paragraphs = [table(verdict), ...(ROUND === 0 ? [advice] : [aboutRun(verdict), advice, sentences]).map(wrap)];
   const stdout = paragraphs.filter((lines) => lines.length).map((lines) => `${lines.join('\n')}\n`).join('\n');
   return VERDICT_FILE ? { stdout, [VERDICT_FILE]: result } : { stdout };
 }
@@ -42,12 +46,13 @@ export function report(data, shop) {
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
 function table({ readings }) {
   const lines = [row('answers', 'counted as', 'example')];
+  const echoes = readings.map((answer) => answer.echoes).join();
   for (const kind of KINDS) {
     const answers = ofKind(readings, kind);
     const shapes = [...new Set(answers.map(({ shape }) => shape))].slice(0, GROUPS_OF_A_KIND_MAX);
     for (const shape of shapes) {
       const group = answers.filter((answer) => answer.shape === shape);
-      const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'));
+      const mark = markOf(group, readings.filter((other) => other.shape !== shape && other.kind !== 'same ticket'), echoes);
       lines.push(row(group.length, kind, example(group[0], mark)));
       // The shop may have saved a ticket before its error.
       const needsCount = isLost(group[0]) && shape !== lastOf(readings)?.shape;
@@ -68,15 +73,15 @@ function row(answers, kind, text) {
 
 /**
  * Returns a JSON member or a word that only this group has. It has no character that is special within a shell's single quotes.
- * @param {Reading[]} group @param {Reading[]} others
+ * It is no name or id of a buyer: several buyers have received it, and none has sent it.
+ * @param {Reading[]} group @param {Reading[]} others @param {string} echoes
  */
-function markOf(group, others) {
-  if (!group[0].status || !others.length) return undefined;
+function markOf(group, others, echoes) {
+  if (!group[0].status || !others.length || buyersOf(group) < 2) return undefined;
   const pieces = group[0].text.slice('200 '.length).match(/"\w+": ?(true|false|null|-?\d+)|[\w\u00c0-\u1fff\u3040-\ud7ff]{2,22}(?!\w*":)/g) ?? [];
-  const own = [...new Set(pieces)].filter((piece) =>
+  const own = pieces.filter((piece) => !echoes.includes(piece) &&
     !others.some(({ text }) => text.includes(piece)) && group.every(({ text }) => text.includes(piece)));
-  // A number may be an id, which the next run does not have.
-  return own.find((piece) => /^\D{4,}$/.test(piece)) ?? own.find((piece) => group.length > 1 || !/\d/.test(piece));
+  return own.find((piece) => /^\D{4,}$/.test(piece)) ?? own[0];
 }
 
 /** Shortens an answer to its beginning, or to the part that differs from the others. @param {Reading} answer */
@@ -90,7 +95,7 @@ function aboutRun({ meetings, count, readings, competitors }) {
   const rush = readings.filter(({ step }) => step === 'rush');
   const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
   return [
-    rush.length ? `The rush: ${BUYERS} buyers${time}. ${competitors} of them competed for a free seat.` : 'No buyer reached the rush.',
+    rush.length ? `The rush: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.` : 'No buyer reached the rush.',
     count && `The count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) && 'Warning: some buyers were too slow to join the rush.',
     competitors > 0 && rush.every(({ kind }) => kind === 'refusal') && 'Warning: the shop refused all buyers of the rush.',
@@ -99,7 +104,7 @@ function aboutRun({ meetings, count, readings, competitors }) {
 
 /** @param {Verdict} verdict */
 function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, secondTickets, doubt }) {
-  if (doubt && secondTickets && freeSeats <= 0) return 'An oversell was not tested: the repeats took all seats.';
+  if (doubt && secondTickets && freeSeats <= 0) return 'An oversell was not tested: a repeat took the last seat.';
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;

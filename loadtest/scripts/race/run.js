@@ -2,27 +2,29 @@
 // You need not change the files of this folder. docs/your-service.md explains their rules.
 import exec from 'k6/execution';
 import { isLost, isSuccess } from './answer.js';
-import { doubt, newBuyer, prepare, withRetries } from './buyer.js';
+import { buy, doubt, newBuyer, prepare, send, withRetries } from './buyer.js';
 import { readCount, stableCount } from './count.js';
 import { note } from './notes.js';
 import { report } from './report.js';
-import { BUYERS, COUNT_URL, SEATS, TEMPLATE, TWICE } from './settings.js';
+import { BUYERS, COUNT_URL, ROUND, SEATS, TEMPLATE, TWICE } from './settings.js';
+import { likelySales } from './shapes.js';
 import { oneLine } from './text.js';
 import { counted, measure, soldTwice, thresholds } from './thresholds.js';
-import { ofKind, readTickets } from './tickets.js';
+import { buyersOf, ofKind, readTickets } from './tickets.js';
 
 export { show } from './answer.js';
 export { SEATS };
 
 /**
- * @import { Answer } from './answer.js'
+ * @import { Answer, Step } from './answer.js'
  * @typedef {import('./buyer.js').Shop & {hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, secondTickets: number,
- *   hasFailed?: boolean, repeater?: {number: number, seat: number, key: string}}} Start what has happened before the rush
+ * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, secondTickets: number, crowd: number,
+ *   alone: number, taken: number, hasFailed?: boolean, repeater?: {number: number, seat: number, key?: string}}} Start before the rush
  */
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
+  if (__ENV.NEEDS_RESET && !steps.reset) throw new Error('--rounds needs --reset, --reset-command, or reset() in a script');
   const hasCount = Boolean(COUNT_URL || steps.countTickets);
   const shop = { ...steps, hasCount, hasNamedSeats: steps.hasNamedSeats || TEMPLATE.includes('{seat}') };
   return {
@@ -44,22 +46,22 @@ export function race(steps) {
 /** 1. A lone purchase shows what a sale looks like. If the first purchase fails, the run ends. @param {Shop} shop */
 function begin(shop) {
   shop.reset?.();
+  const countBefore = shop.hasCount ? readCount(shop) : 0;
   /** @type {Start} */
-  const start = { answers: [], buyers: 0, hasKeys: false, countBefore: shop.hasCount ? readCount(shop) : 0, secondTickets: 0 };
+  const start = { answers: [], buyers: 0, hasKeys: false, countBefore, secondTickets: 0, crowd: 0, alone: 0, taken: 0 };
   if (!shop.hasNamedSeats && /seat(s|_?id|_?no|_?number)?["\s:=/[]+[\w-]*{buyer}/i.test(TEMPLATE)) {
     doubt('Each buyer asked for another seat, so none competed. Write {seat} for the number of the seat.');
   }
-  // The rush needs a seat, also after the repeats and one second ticket.
-  const isWanted = TWICE > 0 ? SEATS >= TWICE + 3 : SEATS > 1 && !shop.isSale;
   attempt(() => {
-    if (isWanted) {
-      const send = prepare(shop, earlyBuyer(start));
-      start.answers.push(...withRetries(send('first'), send, false, 1));
+    // The crowd needs two seats, and the rush one.
+    if (SEATS >= TWICE + 4) {
+      start.answers.push(...buy(shop, earlyBuyer(start), 'first', false, 1));
       if (!start.answers.some(isSuccess)) return;
     }
-    repeatPurchases(shop, start);
+    if (ROUND > 0) repeatPurchases(shop, start);
   });
   start.hasFailed = start.buyers > 0 && !start.answers.some(isSuccess);
+  if (!start.hasFailed) attempt(() => leaveOneSeat(shop, start));
   return start;
 }
 
@@ -73,13 +75,13 @@ function earlyBuyer(start) {
 function repeatPurchases(shop, start) {
   for (let turn = 1; turn <= TWICE; turn++) {
     const buyer = earlyBuyer(start);
-    const send = prepare(shop, buyer);
+    const purchase = prepare(shop, buyer);
     // The first of several buyers waits for its answer, as in a retry. The others click twice.
-    const copies = turn === 1 && TWICE > 1 ? send('first') : send('first', 2, 'the same purchase twice');
-    const answers = withRetries(copies, send, false, start.buyers === 1 ? 1 : undefined);
+    const copies = turn === 1 && TWICE > 1 ? send([purchase], 'first') : send([purchase, purchase], 'first', 'the same purchase twice');
+    const answers = withRetries(copies, purchase, false, start.buyers === 1 ? 1 : undefined);
     // Also after a double click: the shop may have refused one copy only because the other one was in progress.
     const successes = answers.filter(isSuccess);
-    if (successes[0]?.form !== successes[1]?.form) answers.push(...withRetries(send('repeat'), send));
+    if (successes[0]?.form !== successes[1]?.form) answers.push(...withRetries(send([purchase], 'repeat'), purchase));
     if (successes.length > 0) start.repeater ??= { number: buyer.number, seat: buyer.seat, key: buyer.key };
     start.answers.push(...answers);
     if (!start.answers.some(isSuccess)) return;
@@ -94,6 +96,8 @@ function repeatPurchases(shop, start) {
       if (start.secondTickets) return;
     } else {
       const suspects = ofKind(readings, 'second ticket', 'unclear repeat');
+      // An id shows only beside that of another buyer.
+      if (start.buyers > 1) start.secondTickets = suspects.filter(({ repeatsId }) => !repeatsId).length;
       // If one id is equal and another differs, only the refusals will explain why. That is worth one more turn.
       const canSpareSeats = suspects.length === 1 && start.buyers + 3 < SEATS;
       if (suspects.some(({ repeatsId }) => !repeatsId || !canSpareSeats)) return;
@@ -101,48 +105,87 @@ function repeatPurchases(shop, start) {
   }
 }
 
-/** 3. The rush: more buyers than seats, at the same moment. @param {Shop} shop @param {Start} start */
-function rush(shop, start) {
-  // At least four buyers want each named seat. Their numbers follow each other, so they use different instances.
-  const wanted = Math.min(SEATS - start.buyers, Math.floor(BUYERS / 4));
-  const seat = 1 + Math.floor(((exec.vu.idInTest - 1) * wanted) / BUYERS);
-  const send = prepare(shop, newBuyer(TWICE + exec.vu.idInTest, seat));
-  const answers = withRetries(send('rush', 1, 'more buyers than seats'), send, start.hasKeys);
+/**
+ * 3. A crowd buys all seats but one at once, which shows a lost update. Lone buyers replace those that are refused.
+ * With more seats left, a few workers could sell them in full turns, so that no buyers meet at the last one.
+ * @param {Shop} shop @param {Start} start
+ */
+function leaveOneSeat(shop, start) {
+  const goal = ROUND === 0 ? SEATS : SEATS - 1;
+  start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
+  if (ROUND === 2 || goal === 0) return;
+  if (ROUND > 0) start.crowd = goal - Math.max(start.buyers, start.taken);
+  const crowd = Array.from({ length: start.crowd }, (_, at) => prepare(shop, newBuyer(TWICE + 1 + at, 2 + at)));
+  const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) => withRetries([answer], crowd[at], start.hasKeys));
+  addTaken(shop, start, answers);
+  while (!shop.hasNamedSeats && start.taken < goal) {
+    const own = buy(shop, lateBuyer(start), 'crowd', start.hasKeys);
+    answers.push(...own);
+    if (addTaken(shop, start, own) < 1) break;
+  }
+  // Each VU gets a copy of `start`, so it keeps only one example.
+  start.answers.push(...answers.splice(0, 1));
   if (!shop.hasCount) measure(answers, start.answers);
 }
 
-/** 4. Lone purchases take the seats that are left, and show what a refusal looks like. @param {Shop} shop @param {Start} start */
+/** Returns the seats that these answers took, and waits for a queue. @param {Shop} shop @param {Start} start @param {Answer[]} answers */
+function addTaken(shop, start, answers) {
+  const before = start.countBefore + start.taken;
+  const expected = before + buyersOf(answers.filter(({ stated }) => stated !== 'refusal'));
+  const added = shop.hasCount ? stableCount(shop, expected, expected) - before :
+    buyersOf(likelySales(readTickets([...start.answers, ...answers]).readings).filter(({ step }) => step === 'crowd'));
+  start.taken += added;
+  return added;
+}
+
+/** 4. The rush: all other buyers want the last seat at once. @param {Shop} shop @param {Start} start */
+function rush(shop, start) {
+  if (ROUND === 0 || exec.vu.idInTest <= start.crowd) return;
+  const purchase = prepare(shop, newBuyer(TWICE + exec.vu.idInTest, 1));
+  const answers = withRetries(send([purchase], 'rush', 'more buyers than seats'), purchase, start.hasKeys);
+  if (!shop.hasCount) measure(answers, start.answers);
+}
+
+/** 5. Lone purchases take the seats that are left, and show what a refusal looks like. @param {Shop} shop @param {Start} start */
 function finish(shop, start) {
   const answers = [...start.answers];
   if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
+  // Without a count, a ticket that a reset has kept must not look like a sale.
+  if (ROUND === 0) replay(shop, { number: shop.hasCount ? 1 : TWICE + BUYERS + 1, seat: start.buyers ? SEATS : 1 }, ['rest']);
   if (shop.hasCount) attempt(() => countAgain(shop, start));
-  else measure([...answers, ...(readTickets(answers).isSoldOut ? replay(shop, start) : [])]);
+  else measure([...answers, ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : [])]);
   note({ hasEnded: true });
+}
+
+/** The first early buyer has used one of these numbers, and the highest seat. @param {Start} start */
+function lateBuyer(start) {
+  const turn = ++start.alone;
+  return newBuyer(TWICE + BUYERS + Math.min(start.buyers, 1) + turn, Math.min(turn, SEATS));
 }
 
 /** @param {Shop} shop @param {Start} start */
 function buyTheRest(shop, start) {
   const answers = [];
-  // The first buyer of the run has used one of the numbers, and the highest seat.
-  const used = Math.min(start.buyers, 1);
-  for (let turn = 1; turn <= SEATS + 1 - used; turn++) {
-    const send = prepare(shop, newBuyer(TWICE + BUYERS + used + turn, Math.min(turn, SEATS)));
-    answers.push(...withRetries(send('rest'), send, start.hasKeys));
+  do {
+    answers.push(...buy(shop, lateBuyer(start), 'rest', start.hasKeys));
     const last = answers[answers.length - 1];
     if (shop.hasNamedSeats && last.status) continue;
     // One answer with a new shape may be the sale of the last seat, so it takes two.
     const lastTwo = readTickets([...start.answers, ...answers.slice(-2)]).readings.slice(start.answers.length);
     if (isLost(last) || last.stated === 'refusal' || ofKind(lastTwo, 'refusal').length === 2) break;
-  }
+  } while (start.alone + Math.min(start.buyers, 1) <= SEATS);
   return answers;
 }
 
-/** Repeats a sale when no seat is left. What differs between these answers is not a ticket. @param {Shop} shop @param {Start} start */
-function replay(shop, { repeater }) {
-  if (!repeater) return [];
+/**
+ * Repeats a sale when no seat is left. What differs between these answers is not a ticket.
+ * @param {Shop} shop @param {Start['repeater']} buyer @param {Step[]} steps
+ */
+function replay(shop, buyer, steps) {
+  if (!buyer) return [];
   try {
-    const send = prepare(shop, newBuyer(repeater.number, repeater.seat, repeater.key));
-    return [...send('replay'), ...send('replay')];
+    const purchase = prepare(shop, newBuyer(buyer.number, buyer.seat, buyer.key));
+    return steps.flatMap((step) => send([purchase], step));
   } catch {
     // An earlier step may work only once for each buyer, as a registration does.
     return [];
@@ -150,9 +193,9 @@ function replay(shop, { repeater }) {
 }
 
 /** @param {Shop} shop @param {Start} start */
-function countAgain(shop, { countBefore: before, secondTickets, hasFailed }) {
+function countAgain(shop, { countBefore: before, taken, secondTickets, hasFailed }) {
   const after = hasFailed ? readCount(shop) : stableCount(shop, before + SEATS);
-  note({ count: { before, after, secondTickets } });
+  note({ count: { before, after, beforeRush: taken, secondTickets } });
   counted.add(after - before);
   soldTwice.add(secondTickets);
 }

@@ -1,6 +1,7 @@
 // Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the first purchase,
 // which found a free seat, and the last one, which found none. The number of seats plays no part in this.
 import { isLost, isSuccess, valueAt } from './answer.js';
+import { REFUSED_TEXT } from './settings.js';
 
 /**
  * @import { Answer } from './answer.js'
@@ -14,13 +15,14 @@ const CODES_MAX = 3;
 
 /** Reads each answer as a sale, a refusal or unknown. @param {Answer[]} answers in the order of the run @returns {Reading[]} */
 export function readShapes(answers) {
-  const all = withCodes(withShapes(answers));
+  const all = withCodes(withShapes(withoutFalseSales(answers)));
   const last = lastOf(all);
   const successes = all.filter(isSuccess);
   const others = successes.filter(({ shape }) => shape !== last?.shape);
   const firsts = successes.filter(({ step, buyer }) => step === 'first' && buyer.number === all[0].buyer.number);
   // With one seat, no purchase comes before the rush. The sale is then the only shape that differs from the last answer.
   const sale = onlyShape(firsts) ?? others.find(({ stated }) => stated) ??
+    onlyShape(others.filter(({ step }) => step === 'crowd')) ??
     onlyShape(others.filter(({ step }) => step === 'rush' || step === 'rest')) ?? onlyShape(firsts.length ? [] : others);
   // A first buyer who clicks twice can get two shapes. Until another buyer shows which is the sale, neither is the refusal.
   const mayBeSale = !sale && firsts.some(({ shape }) => shape === last?.shape);
@@ -28,6 +30,21 @@ export function readShapes(answers) {
   const mayRefuse = last && !isLost(last) && last.stated !== 'sale' && !mayBeSale;
   const refusal = mayRefuse && (last.stated || all.some(({ shape }) => shape !== last.shape)) ? last : undefined;
   return all.map((answer) => ({ ...answer, kind: answer.stated ?? compare(answer, sale, refusal) }));
+}
+
+/** Guesses the sales while no refusal is known. Their words can vary, as in "1 seat left". @param {Reading[]} readings */
+export function likelySales(readings) {
+  const sale = readings.find(({ kind }) => kind === 'sale');
+  const isOfSale = (/** @type {string} */ word) => word !== '#' && sale?.wording.includes(word);
+  return readings.filter(isSuccess).filter(({ kind, form, wording }) =>
+    kind === 'sale' || REFUSED_TEXT || (form === sale?.form && wording.some(isOfSale)));
+}
+
+/** A 4xx is no sale if the last one has the user's text, as "sold out" has "sold". @param {Answer[]} answers @returns {Answer[]} */
+function withoutFalseSales(answers) {
+  const isInError = (/** @type {Answer=} */ answer) => answer?.stated === 'sale' && answer.status >= 400;
+  if (!isInError(lastOf(answers))) return answers;
+  return answers.map((answer) => (isInError(answer) ? { ...answer, stated: 'refusal', isNamed: false } : answer));
 }
 
 /** Returns the answer to the last buyer. @template {Answer} T @param {T[]} answers */

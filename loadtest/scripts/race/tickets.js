@@ -53,7 +53,7 @@ export function ofKind(readings, ...kinds) {
   return readings.filter(({ kind }) => kinds.includes(kind));
 }
 
-/** Counts the buyers who have received these answers. @param {Reading[]} readings */
+/** Counts the buyers who have received these answers. @param {{buyer: {number: number}}[]} readings */
 export function buyersOf(readings) {
   return new Set(readings.map(({ buyer }) => buyer.number)).size;
 }

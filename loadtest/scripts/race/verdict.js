@@ -1,8 +1,8 @@
-// Decides the verdict. A pass needs buyers who competed for a free seat, and a count that agrees with the answers. Without a
+// Decides the verdict. A pass needs buyers who competed for the last seat, and a count that agrees with the answers. Without a
 // count, the answers give a lowest and a highest number: "Oversold" must be true of the lowest, and "No oversell" of the highest.
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
-import { BUYERS, IS_QUEUED, SEATS, TWICE, setting } from './settings.js';
+import { BUYERS, IS_QUEUED, REFUSED_TEXT, ROUND, SEATS, SOLD_TEXT, TEMPLATE, TWICE, setting } from './settings.js';
 import { hasSameCodes, lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
@@ -18,9 +18,9 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
  * @typedef {ReturnType<typeof judge>} Verdict
  */
 
-const CHECK_SEATS = `Reset the stock, and check ${setting('SEATS')}. If each user may buy only once, write {buyer} into the request.`;
-const CHECK_REQUEST = `Reset the stock, and check the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
-  'For a login or a cart, see `loadtest race --init`.';
+const CHECK_SEATS = `Reset the stock, and check ${setting('SEATS')}.` +
+  (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, write {buyer} into the request.');
+const TELL_APART = `Name a text of a sale with ${setting('SOLD_TEXT', 'TEXT')}, or of a refusal with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
@@ -35,22 +35,37 @@ export function judge(data, shop) {
   const beforeRush = readings.filter(({ step }) => step === 'first' || step === 'repeat');
   const early = beforeRush.filter(({ kind }) => kind !== 'refusal');
   const count = notes.find((note) => note.count)?.count;
+  if (count) count.isLate = notes.some((note) => note.isLate);
   const tickets = count ? byCount(count, readings, early, shop) : byAnswers(readings, isSoldOut, shop);
-  const freeSeats = SEATS - buyersOf(early) - tickets.secondTickets;
-  const { competitors, stopped } = competitorsIn(readings, freeSeats, shop);
+  const taken = readings.filter(({ kind }) => kind !== 'refusal' && kind !== 'retried');
+  const served = [...early, ...taken.filter(({ step }) => step === 'crowd')];
+  const freeSeats = shop.hasNamedSeats ? 1 : SEATS - (count?.beforeRush ?? buyersOf(served) + tickets.secondTickets);
+  const { competitors, stopped } = competitorsIn(readings, freeSeats);
   // k6 has no meeting points.
   const meetings = data.meeting_points?.filter((point) => point.scenario).sort((a, b) => b.open_at_once - a.open_at_once);
   const haveMet = meetings?.some((point) => point.open_at_once > 1 && point.sent >= competitors) ?? true;
-  const hasSucceeded = readings.some((answer) => answer.kind !== 'refusal' && isSuccess(answer));
+  const hasSucceeded = taken.some(isSuccess);
   const wasRepeated = early.some(({ buyer }) => beforeRush.filter((other) => other.buyer.number === buyer.number).length > 1);
 
   let doubt = notes.find((note) => note.doubt)?.doubt;
   if (data.metrics.iterations?.values.count !== BUYERS || !notes.at(-1)?.hasEnded) doubt = 'The test did not run to its end.';
+  const last = readings.at(-1);
+  // Some shops refuse with a 500.
+  if (last && isLost(last) && last.status !== 500 && readings.some((answer) => !isLost(answer))) {
+    doubt = `The shop has stopped answering. The last purchase got: ${oneLine(last.text)}`;
+    tickets.conflict = '';
+  }
   const isExact = !doubt && tickets.least === tickets.most;
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
-  if (TWICE > 0 && !wasRepeated) doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
-  if (!competitors) doubt ??= whyNoCompetition(stopped);
-  if (!haveMet) doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
+  if (ROUND > 0) {
+    if (TWICE > 0 && !wasRepeated) doubt ??= 'The shop refused the first buyers, so no purchase could be repeated.';
+    if (freeSeats < 1 || (freeSeats > 1 && competitors && ROUND !== 2)) {
+      doubt ??= `The rush found ${freeSeats} free seats instead of one. ${count || tickets.secondTickets ? '' : TELL_APART}`;
+    }
+    if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
+    if (!competitors || !haveMet) doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
+    if (__ENV.ROUND && taken[0]?.step === 'rest') doubt ??= 'The first sale came after the rush. Is the reset late?';
+  }
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);
   const areRepeatsClear = count ? isExact : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
@@ -64,9 +79,9 @@ export function judge(data, shop) {
 
 /**
  * Counts the buyers who came together, were more than the free seats, and got a ticket or "sold out".
- * @param {Reading[]} readings @param {number} freeSeats @param {Shop} shop
+ * @param {Reading[]} readings @param {number} free
  */
-function competitorsIn(readings, freeSeats, { hasNamedSeats }) {
+function competitorsIn(readings, free) {
   // The buyers after the rush show what "sold out" looks like. Some shops say it with a 500.
   const examples = readings.filter(({ step, kind, status }) => step === 'rest' && (kind === 'refusal' || status === 500));
   /** @param {Reading} answer */
@@ -78,20 +93,16 @@ function competitorsIn(readings, freeSeats, { hasNamedSeats }) {
   }
   const rush = readings.filter(({ step }) => step === 'rush');
   const competitors = [];
-  for (const seat of hasNamedSeats ? new Set(rush.map(({ buyer }) => buyer.seat)) : [0]) {
-    const answers = rush.filter((answer) => (!seat || answer.buyer.seat === seat) && hasCompeted(answer));
-    let free = seat ? 1 : freeSeats;
-    for (const round of [0, 1]) {
-      const group = answers.filter(({ retry = 0 }) => retry === round);
-      if (free > 0 && group.length > free) competitors.push(...group);
-      free -= ofKind(group, 'sale', 'order').length;
-    }
+  for (const turn of [0, 1]) {
+    const group = rush.filter((answer) => (answer.retry ?? 0) === turn && hasCompeted(answer));
+    if (free > 0 && group.length > free) competitors.push(...group);
+    free -= ofKind(group, 'sale', 'order').length;
   }
   return { competitors: buyersOf(competitors), stopped: rush.find((answer) => !hasCompeted(answer)) };
 }
 
 /** @param {Count} count @param {Reading[]} readings @param {Reading[]} early @param {Shop} shop @returns {Tickets} */
-function byCount({ before, after, secondTickets }, readings, early, shop) {
+function byCount({ before, after, secondTickets, isLate }, readings, early, shop) {
   const tickets = after - before;
   const sales = ofKind(readings, 'sale');
   const sure = sales.length + secondTickets;
@@ -110,10 +121,12 @@ function byCount({ before, after, secondTickets }, readings, early, shop) {
   let doubt;
   if (tickets < 0) doubt = 'The count went down. It must be the number of tickets, not of free seats.';
   else if (tickets < SEATS) {
-    doubt = `The count rose by only ${tickets}. Check that it counts these tickets. ${CHECK_SEATS} ` +
-      `For a slow queue, add ${setting('COUNT_WAIT', '10')}.`;
+    doubt = `The count rose by only ${tickets}. ${sure > tickets ? 'Check that it counts these tickets.' : CHECK_SEATS}` +
+      (isLate || ofKind(readings, 'order').length ? ` For a slow queue, add ${setting('COUNT_WAIT', '10')}.` : '');
   } else if (!agrees) {
-    doubt = `If each seat has one row, the count hides an oversell. If your shop queues its orders, add ${setting('QUEUED')}.`;
+    if (isLate) doubt = `Tickets came after the answers. If your shop queues its orders, add ${setting('QUEUED')}.`;
+    else if (unclear.length) doubt = aboutUnknown(unclear);
+    else doubt = 'See docs/your-service.md#count-the-tickets.';
   }
   const sharedSeat = agrees ? sharedSeatOf(sales, shop) : undefined;
   return { least: tickets, most: Math.max(tickets, sure), secondTickets, sharedSeat, conflict, doubt };
@@ -141,15 +154,14 @@ function byAnswers(readings, isSoldOut, shop) {
  */
 function doubtOf(readings, most, mayOversell, isSoldOut) {
   const unknown = ofKind(readings, 'unknown');
-  if (unknown.some(isLost)) return aboutLost(unknown);
+  if (unknown.some(isLost)) return aboutUnknown(unknown);
   if (mayOversell && ofKind(readings, 'order').length) return 'The shop may decide later who gets a ticket.';
-  if (!isSoldOut) {
-    return `The shop never seemed to sell out. It may queue its orders, sell without a limit, or refuse all buyers. ${CHECK_REQUEST}\n` +
-      `If the table shows a refusal, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
-  }
-  if (most < SEATS) return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${CHECK_SEATS}`;
+  if (!isSoldOut) return `The shop never seemed to sell out. ${TELL_APART}`;
+  // The last sale may have the text of a refusal, too.
+  const advice = REFUSED_TEXT && !SOLD_TEXT ? TELL_APART : CHECK_SEATS;
+  if (most < SEATS) return `The answers show only ${amount(most, 'ticket')} for ${amount(SEATS, 'seat')}. ${advice}`;
   if (!mayOversell) return undefined;
-  if (unknown.length) return 'Some answers look neither like the first sale nor like the last refusal.';
+  if (unknown.length) return aboutUnknown(unknown);
   return `No id shows whether a repeated purchase took a seat. Reset the stock, and add ${setting('TWICE', '0')}.`;
 }
 
@@ -159,20 +171,21 @@ function whyNoSuccess(readings) {
   if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
   const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
   return `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
-    (isLost(first) ? aboutLost(readings) : CHECK_REQUEST);
+    (isLost(first) ? aboutUnknown(readings) : `Reset the stock, and check the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
+      'For a login or a cart, see `loadtest race --init`.');
 }
 
-/** @param {Reading} [stopped] an answer of the rush that is neither a sale nor "sold out" */
+/** @param {Reading} stopped an answer of the rush that is neither a sale nor "sold out" */
 function whyNoCompetition(stopped) {
-  if (!stopped) return 'No seat was free for the rush.';
   return `Too few buyers got a ticket or "sold out". Others got:\n${oneLine(stopped.text, 300)}\n` +
-    `Remove that obstacle. If it means that another buyer was faster, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
+    (stopped.reason ? `That looks like a ${stopped.reason}. ` : '') +
+    `If it means that no seat was left for them, name a part of it with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 }
 
 /** @param {Reading[]} readings */
-function aboutLost(readings) {
-  const tryFewer = readings.some(({ status }) => !status) ? ` A small server may need fewer ${setting('BUYERS')}.` : '';
-  return `${amount(buyersOf(readings.filter(isLost)), 'purchase')} got no clear answer, and may have a ticket.${tryFewer}`;
+function aboutUnknown(readings) {
+  const lost = buyersOf(readings.filter(isLost));
+  return lost ? `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.` : `Some answers are unclear. ${TELL_APART}`;
 }
 
 /** Returns a named seat that several of these answers are for, and their number. @param {Reading[]} sales @param {Shop} shop */

@@ -26,13 +26,15 @@ Examples:
     -d 'user={buyer}' -d 'seat=A{seat}'
   loadtest race localhost:3000/buy --seats 10 \
     --count-command 'psql shop -c "select count(*) from tickets"'
+  loadtest race localhost:3000/buy --seats 10 \
+    --rounds 10 --reset localhost:3000/reset
   loadtest race --init
 
 You can paste a browser's "Copy as cURL" behind `loadtest race --seats 10`.
 All buyers then share your login, and the shop cannot replace a pasted cookie.
 
 Exit status (docs/your-service.md explains the results):
-  0  buyers competed for a free seat, and no race was found
+  0  buyers competed for the last seat, and no race was found
   1  oversold, or a repeated purchase got a second ticket
   2  unknown
   3  wrong usage, a problem of the environment, or the run was cut short"#;
@@ -53,11 +55,11 @@ pub struct RaceArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=5_000))]
     pub seats: Option<u32>,
 
-    /// Buyers who send at the same moment, at most 10000 [default: 20 more than the seats]
+    /// Buyers who send at the same moment: some buy all seats but one, and then the others want the last; at most 10000 [default: 20 more than the seats]
     #[arg(long, env = "LOADTEST_RACE_BUYERS", value_parser = clap::value_parser!(u32).range(2..=10_000))]
     pub buyers: Option<u32>,
 
-    /// Buyers who first send their purchase twice; 0 leaves out that question [default: just under half of the seats, at
+    /// Buyers who first send their purchase twice; 0 leaves out that question [default: up to half of the seats, at
     /// most 5]
     #[arg(long, env = "LOADTEST_RACE_TWICE", value_name = "BUYERS")]
     pub twice: Option<u32>,
@@ -141,12 +143,27 @@ pub struct RaceArgs {
     #[arg(value_parser = clap::value_parser!(u32).range(0..=20))]
     pub count_wait: Option<u32>,
 
+    /// Repeat the test up to this many times, at most 1000, until a round does not pass; needs a reset
+    #[arg(long, env = "LOADTEST_RACE_ROUNDS", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub rounds: u32,
+
+    /// Send a POST to this URL before each round. It must delete the tickets, and leave exactly --seats free seats. It gets
+    /// none of your headers or cookies
+    #[arg(long, env = "LOADTEST_RACE_RESET", hide_env_values = true, value_name = "URL")]
+    pub reset: Option<String>,
+
+    /// The same with a shell command, which runs in sh for up to 30 seconds. Its output is never printed
+    #[arg(long, env = "LOADTEST_RACE_RESET_COMMAND", hide_env_values = true, value_name = "COMMAND")]
+    #[arg(conflicts_with = "reset")]
+    pub reset_command: Option<String>,
+
     /// The shop answers first, and decides later who gets a ticket, so only the count shows the tickets. Not needed if it
     /// answers 202
     #[arg(long, env = "LOADTEST_RACE_QUEUED", value_parser = FalseyValueParser::new())]
     pub queued: bool,
 
-    /// A text that only a sale has, in its answer or in the URL that it redirects to
+    /// A text that only a sale has, in its answer or in the URL that it redirects to; it overrules --refused-text
     #[arg(long, env = "LOADTEST_RACE_SOLD_TEXT", value_name = "TEXT")]
     pub sold_text: Option<String>,
 

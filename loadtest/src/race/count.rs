@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(30);
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 
 /// Serves until it is dropped.
@@ -31,7 +31,7 @@ impl Server {
         let path = format!("/{:x}", rand::random::<u128>());
         let url = format!("http://{}{path}", listener.local_addr()?);
         let answer = async move || {
-            let output = output_of(&command, TIME_LIMIT).await;
+            let output = output_of(&command, Stdio::piped(), TIME_LIMIT).await;
             output.map_err(|error| (StatusCode::BAD_GATEWAY, format!("--count-command: {error:#}")))
         };
         let routes = axum::Router::new().route(&path, axum::routing::get(answer));
@@ -39,10 +39,11 @@ impl Server {
     }
 }
 
-async fn output_of(command: &str, limit: Duration) -> anyhow::Result<Vec<u8>> {
+/// Runs a command, and returns what it has written to `stdout`, if that is a pipe.
+pub(super) async fn output_of(command: &str, stdout: Stdio, limit: Duration) -> anyhow::Result<Vec<u8>> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut shell = Command::new("sh");
-    shell.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    shell.args(["-c", command]).stdin(Stdio::null()).stdout(stdout).stderr(Stdio::null());
     let mut group = ProcessGroup(shell.process_group(0).spawn().context("cannot start `sh`")?);
     let Ok(output) = tokio::time::timeout(limit, group.output()).await else {
         bail!("the command has not ended within {limit:?}; it cannot ask for a password");
@@ -55,9 +56,10 @@ struct ProcessGroup(Child);
 
 impl ProcessGroup {
     async fn output(&mut self) -> anyhow::Result<Vec<u8>> {
-        let stdout = self.0.stdout.take().context("the command has no output")?;
         let mut output = Vec::new();
-        stdout.take(OUTPUT_BYTES_MAX as u64).read_to_end(&mut output).await?;
+        if let Some(stdout) = self.0.stdout.take() {
+            stdout.take(OUTPUT_BYTES_MAX as u64).read_to_end(&mut output).await?;
+        }
         ensure!(output.len() < OUTPUT_BYTES_MAX, "the command must print one number, but prints much more");
         let status = self.0.wait().await?;
         ensure!(status.success(), "the command has failed ({status}); run it alone to see why");
@@ -80,7 +82,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_that_hangs_is_an_error() {
-        let error = output_of("sleep 600 | cat", Duration::from_millis(50)).await.expect_err("a timeout");
+        let error = output_of("sleep 600 | cat", Stdio::piped(), Duration::from_millis(50))
+            .await
+            .expect_err("a timeout");
         assert!(error.to_string().contains("has not ended"), "{error}");
     }
 }

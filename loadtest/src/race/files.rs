@@ -39,8 +39,8 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     missing.try_for_each(|(name, text)| create(&folder.join(name), text))
 }
 
-/// Refuses another k6 script before it buys anything, and one that would ignore the count. Warns of other rules.
-pub(super) fn check(script: &Path, needs_count: bool) -> anyhow::Result<()> {
+/// Refuses another k6 script before it buys anything, and one that would ignore a flag. Warns of other rules.
+pub(super) fn check(script: &Path, needs_count: bool, needs_rounds: bool) -> anyhow::Result<()> {
     let name = script.display();
     ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
     let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
@@ -54,6 +54,12 @@ pub(super) fn check(script: &Path, needs_count: bool) -> anyhow::Result<()> {
     ensure!(
         has_modules || !needs_count,
         "--script: {name} is too old for a count; copy its object `shop` into a new file from --init"
+    );
+    let knows_rounds =
+        fs::read_to_string(folder.join("settings.js")).is_ok_and(|text| text.contains(super::ROUND));
+    ensure!(
+        (has_modules && knows_rounds) || !needs_rounds,
+        "--script: {name} is too old for --rounds and --reset; copy its object `shop` into a new file from --init"
     );
     if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(

@@ -43,7 +43,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
     for pair in &args.env {
         let (name, value) = pair.split_once('=').context("-e needs NAME=VALUE")?;
         ensure!(
-            variables.iter().all(|set| set.0 != name),
+            variables.iter().all(|set| set.0 != name) && !(name == super::ROUND && super::has_rounds(args)),
             "-e {name}: a flag sets this variable; see --help"
         );
         variables.push((name, value.to_owned()));
@@ -78,7 +78,7 @@ fn is_pasted(args: &RaceArgs) -> bool {
 }
 
 /// Checks a URL, and keeps its text: the parser would encode `{buyer}`.
-fn url(text: &str) -> anyhow::Result<String> {
+pub(super) fn url(text: &str) -> anyhow::Result<String> {
     ensure!(!text.starts_with('/'), "the URL needs a host, as in http://127.0.0.1:3000/buy");
     http_url(text).map_err(anyhow::Error::msg)?;
     Ok(with_scheme("http", text))

@@ -12,7 +12,7 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
     let cases = [
         (correct, "", 0, "A repeated purchase counts once."),
         (Traits { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, "", 99, "Seat 1 was sold 4 times."),
+        (Traits { stock: Stock::Race, has_named_seats: true, ..correct }, "", 99, "Seat 1 was sold 6 times."),
     ];
     let k6 = testkit::Tool::K6.find();
     for_each_at_once(cases, async |(traits, sold_text, status, words)| {

@@ -117,6 +117,11 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "--init /",
         "--count /sold?secret",
         "--script old.js --count-command true",
+        "--script old.js --reset-command true",
+        "--rounds 2",
+        "--reset /reset?secret",
+        "--twice 2 --reset-command true",
+        "-e ROUND=2 --reset-command true",
     ];
     for_each_at_once(cases, async |flags| {
         let (status, text) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
@@ -152,7 +157,7 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         (Traits { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
         (hidden, count, 1, "sold 4 tickets for 1 seat"),
         (ONE_SEAT, cart, 0, "No oversell"),
-        (Traits { seats: 4, ..CORRECT }, &cart_without_tag, 2, "give it the tag"),
+        (ONE_SEAT, &cart_without_tag, 2, "give it the tag"),
         (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "has failed: no login"),
         (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
     ];

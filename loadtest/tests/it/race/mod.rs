@@ -1,8 +1,12 @@
 //! `loadtest race`: its verdicts for generated shops, and its flags.
 
+mod advice;
 mod answers;
 mod count;
 mod flags;
+mod last_seat;
 mod passes;
+mod rounds;
 pub(crate) mod shop;
 mod verdicts;
+mod workers;

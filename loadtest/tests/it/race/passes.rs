@@ -47,8 +47,8 @@ async fn a_shop_does_not_pass_if_errors_after_a_sale_can_hide_an_oversell() {
 async fn a_count_that_includes_a_waiting_list_accuses_only_a_shop_whose_answers_show_an_oversell() {
     let right = Traits { rows: Rows::WithWaitingList, ..CORRECT };
     tokio::join!(
-        expect(right, true, 2, "disagree: 12 tickets, but 5 sales"),
-        expect(Traits { stock: Stock::Race, ..right }, true, 1, "sold at least 11 tickets"),
+        expect(right, true, 2, "disagree: 11 tickets, but 5 sales"),
+        expect(Traits { stock: Stock::Race, ..right }, true, 1, "sold at least 10 tickets"),
     );
 }
 
@@ -67,8 +67,8 @@ async fn a_buyer_who_is_refused_for_another_reason_has_not_competed() {
             2,
             " 0 of them competed"
         ),
-        expect(Traits { refusal: Refusal::Code, ..CORRECT }, false, 0, " 8 of them competed"),
-        expect(CORRECT, false, 0, " 8 of them competed for a free seat"),
+        expect(Traits { refusal: Refusal::Code, ..CORRECT }, false, 0, " 6 of them competed"),
+        expect(CORRECT, false, 0, " 6 of them competed for a free seat"),
     );
 }
 

@@ -1,8 +1,8 @@
 //! A shop that is made from traits. It causes its races itself, and its records are the truth.
 
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -81,7 +81,7 @@ pub(crate) enum Trouble {
     Crashes,
     /// It answers 500 for exactly the tickets that are too many.
     HidesOversell,
-    /// It answers each order of the rush like a sale, and drops those without a seat later.
+    /// It answers each order of the rush like a sale, and drops those without a seat later. Its count is one read late.
     Queues,
     /// It answers 500 after each sale.
     FailsAfterSale,
@@ -141,17 +141,18 @@ impl Traits {
         [1, 2, 3].map(|at| word(self.language * 4 + at)).join(" ")
     }
 
-    /// With fewer than four seats, there is no lone purchase, and the first buyer has the number after those of the rush.
+    /// With fewer than five seats, there is no lone purchase, and the first buyer has the number after those of the rush.
     fn clicks_twice(self, buyer: usize) -> bool {
         match self.seats {
-            2 | 3 => buyer == self.buyers() + 2,
+            2..=4 => buyer == self.buyers() + 2,
+            5 => buyer == 1,
             _ => buyer < self.twice(),
         }
     }
 
     /// The default of `--twice`.
     fn twice(self) -> usize {
-        if self.seats < 3 { self.seats - 1 } else { (self.seats - 1) / 2 }
+        if self.seats < 6 { (self.seats - 1).min(1) } else { (self.seats - 1) / 2 }
     }
 }
 
@@ -173,8 +174,10 @@ pub(crate) struct Shop {
     traits: Traits,
     tickets: Mutex<Vec<Request>>,
     has_confirmed: AtomicBool,
+    previous_rows: AtomicUsize,
     pair: Barrier,
-    rush: Barrier,
+    /// The size of the crowd, and the barrier for the other buyers.
+    groups: OnceLock<(usize, Barrier)>,
 }
 
 enum Outcome {
@@ -189,8 +192,7 @@ impl Shop {
         let seat = if traits.has_named_seats { "{seat}" } else { "0" };
         let origin = format!("http://{}", listener.local_addr().unwrap());
         let url = format!("{origin}/buy/{{buyer}}/{seat}");
-        let (pair, rush) = (Barrier::new(2), Barrier::new(traits.buyers()));
-        let (requests, tickets, headers_of_count, has_confirmed) = Default::default();
+        let (requests, tickets, headers_of_count, has_confirmed, previous_rows, groups) = Default::default();
         let shop = Arc::new(Self {
             origin,
             url,
@@ -199,8 +201,9 @@ impl Shop {
             traits,
             tickets,
             has_confirmed,
-            pair,
-            rush,
+            previous_rows,
+            pair: Barrier::new(2),
+            groups,
         });
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
@@ -230,6 +233,9 @@ impl Shop {
     fn rows(&self) -> usize {
         let Traits { rows, seats, has_named_seats, .. } = self.traits;
         match rows {
+            Rows::Tickets if self.traits.trouble == Trouble::Queues => {
+                self.previous_rows.swap(self.sold(), Ordering::Relaxed)
+            }
             Rows::Tickets => self.sold(),
             Rows::OnePerSeat if has_named_seats => (1..=seats).filter(|&seat| self.taken(seat) > 0).count(),
             Rows::OnePerSeat => self.sold().min(seats),
@@ -274,27 +280,43 @@ impl Shop {
         }
     }
 
+    /// Returns the place of a buyer in the rush, from 1. It is 0 for a buyer of the crowd, and `None` for a lone one.
+    fn place(&self, buyer: usize) -> Option<usize> {
+        let number = buyer.saturating_sub(self.traits.twice());
+        (1..=self.traits.buyers()).contains(&number).then(|| number.saturating_sub(self.groups().0))
+    }
+
+    /// The first request of the crowd or the rush calls this, when the earlier buyers are known.
+    fn groups(&self) -> &(usize, Barrier) {
+        self.groups.get_or_init(|| {
+            let buyers: HashSet<_> =
+                self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
+            let crowd = self.traits.seats.saturating_sub(buyers.len());
+            (crowd, Barrier::new(self.traits.buyers() - crowd))
+        })
+    }
+
     fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
-        attempt == 1 && (1..=self.traits.buyers()).contains(&buyer.saturating_sub(self.traits.twice()))
+        attempt == 1 && self.place(buyer) > Some(0)
     }
 
     async fn buy(&self, request: &Request, attempt: usize) -> Outcome {
-        let (Traits { stock, keys, trouble, .. }, twice) = (self.traits, self.traits.twice());
+        let (Traits { stock, keys, trouble, .. }, place) = (self.traits, self.place(request.buyer));
         let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
         let is_in_pair = attempt <= 2 && self.traits.clicks_twice(request.buyer);
         if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
-            self.rush.wait().await;
+            self.groups().1.wait().await;
         } else if is_in_pair && trouble != Trouble::LimitsRate {
             self.pair.wait().await;
         }
-        if trouble == Trouble::Optimistic && (is_in_rush || (is_in_pair && attempt == 2)) {
+        let is_in_crowd = attempt == 1 && place == Some(0) && self.groups().0 > 1;
+        if trouble == Trouble::Optimistic && (is_in_rush || is_in_crowd || (is_in_pair && attempt == 2)) {
             return Outcome::Refused;
         }
         // The test has one thread, so the rest is atomic.
-        let is_stale =
-            stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && request.buyer <= twice + 2);
+        let is_stale = stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && place <= Some(2));
         let has_seat = if is_stale { had_seat } else { self.has_seat(request.seat) };
         let found = match keys {
             Keys::Ignores => None,
@@ -369,6 +391,7 @@ async fn answer(
     let key = headers["idempotency-key"].to_str().unwrap().to_owned();
     let request = Request { buyer, seat, key, method, headers, body };
     shop.requests.lock().unwrap().push(request.clone());
+    let place = shop.place(buyer);
     let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
     let Traits { trouble, keys, sale_status, .. } = shop.traits;
     if trouble == Trouble::LimitsRate && attempt == 1 {
@@ -378,9 +401,9 @@ async fn answer(
         && shop.is_in_rush(buyer, 1)
     {
         if attempt == 1 {
-            shop.rush.wait().await;
+            shop.groups().1.wait().await;
         }
-        if buyer > shop.traits.twice() + 1 {
+        if place > Some(1) {
             let has_codes = matches!(shop.traits.refusal, Refusal::Code);
             return shop
                 .json(status, if has_codes { json!({ "code": 1 }) } else { json!({ "captcha": "needed" }) });

@@ -190,7 +190,7 @@ async fn a_typical_shop_gets_its_sentence() {
         (Traits { ids: Ids::BesideProduct, ..without_keys }, 1, second),
         (Traits { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
         (Traits { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
-        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 4 times"),
+        (Traits { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 6 times"),
         (Traits { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 2, "No id shows"),
         (Traits { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
         (Traits { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),

@@ -1,0 +1,143 @@
+//! The user's texts, and advice that the answers support.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::http::StatusCode;
+use axum::routing::{get, post};
+
+use crate::{command, for_each_at_once, run};
+
+/// Returns the status and the text for a purchase, from its number and its body. The status 0 closes the connection.
+type Answer = fn(usize, &str) -> (u16, String);
+
+/// Tests a shop that should have four seats. With `--count`, its records have at most four tickets.
+async fn race(answer: Answer, flags: &[&str]) -> (i32, String) {
+    let purchases = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&purchases);
+    let buy = async move |body: String| match answer(1 + counter.fetch_add(1, Ordering::Relaxed), &body) {
+        (0, _) => std::panic::resume_unwind(Box::new(())),
+        (status, text) => (StatusCode::from_u16(status).unwrap(), text),
+    };
+    let count = async move || purchases.load(Ordering::Relaxed).min(4).to_string();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    let routes = axum::Router::new().route("/buy", post(buy)).route("/count", get(count));
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    let words = format!("race {origin}/buy --seats 4 --buyers 8 --twice 0 --count-wait 0");
+    let flags = flags.iter().map(|flag| flag.replace("SHOP", &origin));
+    let (status, text) = run(command(&words, "/".as_ref()).args(flags)).await;
+    (status.unwrap(), text.replace('\n', " "))
+}
+
+/// Returns the first answer that ends at this purchase or later.
+fn in_turn(purchase: usize, answers: &[(usize, u16, &str)]) -> (u16, String) {
+    let (_, status, text) = answers.iter().find(|(last, ..)| purchase <= *last).unwrap();
+    (*status, (*text).to_owned())
+}
+
+#[tokio::test]
+async fn an_answer_with_the_text_of_a_sale_is_a_sale() {
+    let both = ["--sold-text=yours", "--refused-text=none remain"];
+    let cases: [(Answer, &[&str], _, _); 5] = [
+        (
+            |n, _| in_turn(n, &[(3, 200, "yours"), (6, 200, "yours; none remain"), (99, 200, "none remain")]),
+            &both,
+            1,
+            "6 tickets",
+        ),
+        (
+            |n, _| in_turn(n, &[(3, 200, "yours"), (4, 200, "yours; none remain"), (99, 200, "none remain")]),
+            &both,
+            0,
+            "4 tickets",
+        ),
+        (
+            |n, _| in_turn(n, &[(4, 200, "yours"), (6, 409, "yours; none remain"), (99, 409, "none remain")]),
+            &both,
+            1,
+            "6 tickets",
+        ),
+        // In these, the text is also a part of the refusal.
+        (
+            |n, _| in_turn(n, &[(4, 200, "booked"), (99, 200, "fully booked")]),
+            &["--sold-text=booked", "--refused-text=fully booked"],
+            0,
+            "4 tickets",
+        ),
+        (
+            |n, _| in_turn(n, &[(4, 200, "sold"), (99, 409, "sold out")]),
+            &["--sold-text=sold"],
+            0,
+            "4 tickets",
+        ),
+    ];
+    for_each_at_once(cases, async |(answer, flags, status, words)| {
+        let (exit, text) = race(answer, flags).await;
+        assert!(exit == status && text.contains(&format!("shop sold {words}")), "{flags:?}\n{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_sale_with_other_words_does_not_cost_the_last_seat() {
+    let answer: Answer =
+        |n, _| in_turn(n, &[(2, 200, "Booked, seats left"), (4, 200, "Booked, one left"), (99, 409, "Full")]);
+    let (exit, text) = race(answer, &[]).await;
+    assert!(exit == 0 && text.contains("contested once"), "{text}");
+}
+
+#[tokio::test]
+async fn a_rush_at_several_seats_is_no_pass() {
+    // The shop refuses one buyer of the crowd, and also the lone buyer after it.
+    let answer: Answer =
+        |n, _| in_turn(n, &[(2, 200, "Booked"), (4, 409, "Full"), (6, 200, "Booked"), (99, 409, "Full")]);
+    let (exit, text) = race(answer, &[]).await;
+    assert!(exit == 2 && text.contains("2 free seats instead of one"), "{text}");
+}
+
+#[tokio::test]
+async fn advice_names_only_what_the_run_has_seen() {
+    let dies: Answer = |n, _| in_turn(n, &[(3, 200, "Booked"), (99, 0, "")]);
+    let cases: [(Answer, &[&str], _); 5] = [
+        (dies, &[], "has stopped answering"),
+        (dies, &["--count=SHOP/count"], "has stopped answering"),
+        (
+            |n, _| in_turn(n, &[(4, 200, "Booked"), (9, 409, "Just gone"), (99, 409, "Full")]),
+            &[],
+            "with --refused-text",
+        ),
+        (|n, _| (200, format!("Page {n}")), &["--count=SHOP/count"], "with --sold-text"),
+        (
+            |n, _| in_turn(n, &[(6, 200, "Booked"), (99, 409, "Full")]),
+            &["--count=SHOP/count"],
+            "disagree: 4 tickets, but 6 sales",
+        ),
+    ];
+    for_each_at_once(cases, async |(answer, flags, words)| {
+        let (exit, text) = race(answer, flags).await;
+        assert!(exit == 2 && text.contains(words), "{text}");
+        assert!(
+            ["--queued", "obstacle", "Check that it counts"].iter().all(|guess| !text.contains(guess)),
+            "{text}"
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_suggested_text_is_no_name_of_a_buyer() {
+    let sent: Answer = |n, body| match n {
+        ..=3 => (200, "Booked".to_owned()),
+        4..=6 => (200, format!("{}: waitlisted", &body["name=".len()..])),
+        _ => (409, "Full".to_owned()),
+    };
+    let stored: Answer =
+        |n, _| in_turn(n, &[(4, 200, "Booked"), (5, 200, "Marguerite waits"), (99, 409, "Full")]);
+    for_each_at_once([(sent, true), (stored, false)], async |(answer, has_text)| {
+        let (exit, text) = race(answer, &["-d", "name=Marguerite"][..if has_text { 2 } else { 0 }]).await;
+        assert!(exit == 2 && text.contains("--sold-text") && !text.contains("'Marg"), "{text}");
+        assert_eq!(text.contains("--sold-text 'waitlisted'"), has_text, "{text}");
+    })
+    .await;
+}

@@ -1,0 +1,101 @@
+//! `--rounds`, and resets that work or do not.
+
+use std::time::Duration;
+
+use super::workers::{Plan, RACY, Reset, Shop, Write};
+use crate::{for_each_at_once, loadtest};
+
+const SAFE: Plan = Plan { write: Write::Atomic, race: Duration::ZERO, ..RACY };
+const ROUNDS: [&str; 3] = ["--rounds=3", "--reset=SHOP/reset", "--twice=0"];
+
+#[tokio::test]
+async fn a_pass_says_how_often_the_last_seat_was_contested() {
+    let cases = [
+        (SAFE, "2 times"),
+        (Plan { seats: 1, ..SAFE }, "3 times"),
+        (Plan { has_named_seats: true, ..SAFE }, "2 times"),
+    ];
+    for_each_at_once(cases, async |(plan, times)| {
+        let shop = Shop::start(plan).await;
+        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert!(exit == 0 && text.contains(&format!("contested {times}")), "{plan:?}\n{text}");
+        assert_eq!(shop.records.lock().unwrap().resets, 4, "one for the check, and one for each round");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
+    // Only the rush of round 2 has more buyers than seats while several are free.
+    for_each_at_once([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
+        let shop = Shop::start(Plan { write, workers: 8, ..RACY }).await;
+        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert!(exit == 1 && text.contains(&format!("sold {} tickets for 4", shop.sold())), "{text}");
+        assert_eq!(shop.records.lock().unwrap().resets, 1 + round);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
+    let cases = [
+        (Reset::DoesNothing, 2, "No purchase succeeded"),
+        (Reset::AddsSeats, 2, "the check of the reset has failed"),
+        (Reset::KeepsTickets, 2, "the check of the reset has failed"),
+        (Reset::Stops(200), 2, "Round 2 of 3:  answers"),
+        (Reset::Stops(202), 3, "--reset: the URL got 202"),
+        (Reset::Stops(500), 3, "--reset: the URL got 500"),
+    ];
+    let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
+    for_each_at_once(cases, async |(reset, status, words)| {
+        for &seats in sizes {
+            let shop = Shop::start(Plan { reset, seats, ..SAFE }).await;
+            let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
+            assert!(
+                exit == status && text.contains(words) && !text.contains("Oversold"),
+                "{reset:?}\n{text}"
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn with_a_count_a_shop_may_show_a_buyer_an_earlier_ticket() {
+    let shop = Shop::start(Plan { reset: Reset::KeepsTickets, seats: 1, ..SAFE }).await;
+    let (exit, text) = shop.race(&[ROUNDS[1], "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
+    assert!(exit == 0 && text.contains("1 before the run, and 2 after it"), "{text}");
+}
+
+#[tokio::test]
+async fn a_sale_that_begins_only_after_the_rush_is_no_pass() {
+    let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
+    let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
+    assert!(exit == 2 && text.contains("Is the reset late?"), "{text}");
+}
+
+#[tokio::test]
+async fn a_command_resets_the_shop_and_shows_no_password() {
+    let cases = [
+        ("echo secret; touch called", 2, "Round 1 of 1"),
+        ("echo secret; touch called; exit 7", 3, "exit status: 7"),
+    ];
+    for_each_at_once(cases, async |(command, status, words)| {
+        let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());
+        let (exit, text) = shop.race(&["--reset-command", command], folder.path()).await;
+        assert!(exit == status && text.contains(words) && !text.contains("secret"), "{text}");
+        assert!(folder.path().join("called").exists() && (status == 2 || shop.sold() == 0));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_reset_of_a_script_runs_before_each_round() {
+    let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());
+    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+    let path = folder.path().join("own-shop.js");
+    let steps = format!("const shop = {{ reset() {{ http.post('{}/reset'); }},", shop.origin);
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("const shop = {", &steps)).unwrap();
+    let (exit, text) = shop.race(&["--rounds=2", "--script=own-shop.js"], folder.path()).await;
+    assert_eq!((exit, shop.records.lock().unwrap().resets), (0, 3), "{text}");
+}

@@ -1,0 +1,194 @@
+//! A shop with a few workers, of which each reads the stock, waits, and writes. It can be reset.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{get, post};
+use tokio::sync::Semaphore;
+
+use crate::{command, run};
+
+/// What a worker does when it has read a free seat, and has waited.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Write {
+    /// It sells without another check.
+    Unchecked,
+    /// It checks again, and takes the seat in the same step.
+    Atomic,
+    /// It refuses if another worker has sold a seat.
+    Optimistic,
+    /// It checks again, but stores the stock that it has read, less one. The last seat is safe.
+    LosesUpdates,
+    /// It checks again only if it has read the last seat.
+    GuardsLastSeat,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Reset {
+    Works,
+    DoesNothing,
+    AddsSeats,
+    /// It restores the stock, but each buyer with an earlier ticket gets that one again.
+    KeepsTickets,
+    /// From the second call on, it works only when the buyers of the rush have been refused.
+    Late,
+    /// The first two calls work. The others do nothing, and get this status.
+    Stops(u16),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Plan {
+    pub(super) workers: usize,
+    pub(super) seats: usize,
+    pub(super) write: Write,
+    pub(super) race: Duration,
+    pub(super) has_named_seats: bool,
+    /// It answers 202 at once, and the workers decide later.
+    pub(super) has_queue: bool,
+    pub(super) reset: Reset,
+}
+
+pub(super) const RACY: Plan = Plan {
+    workers: 3,
+    seats: 4,
+    write: Write::Unchecked,
+    race: Duration::from_millis(200),
+    has_named_seats: false,
+    has_queue: false,
+    reset: Reset::Works,
+};
+
+pub(super) struct Shop {
+    pub(super) origin: String,
+    pub(super) records: Mutex<Records>,
+    plan: Plan,
+    workers: Semaphore,
+}
+
+#[derive(Default)]
+pub(super) struct Records {
+    pub(super) tickets: Vec<Ticket>,
+    pub(super) resets: usize,
+    free: usize,
+    refusals_until_reset: usize,
+}
+
+pub(super) struct Ticket {
+    /// The key of the purchase, or the buyer.
+    owner: String,
+    seat: usize,
+}
+
+impl Shop {
+    pub(super) async fn start(plan: Plan) -> Arc<Self> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let shop = Arc::new(Self {
+            origin: format!("http://{}", listener.local_addr().unwrap()),
+            records: Mutex::new(Records { free: plan.seats, ..Records::default() }),
+            plan,
+            workers: Semaphore::new(plan.workers),
+        });
+        let routes = axum::Router::new()
+            .route("/buy/{buyer}/{seat}", post(answer))
+            .route("/reset", post(reset))
+            .route("/count", get(async |State(shop): State<Arc<Self>>| shop.sold().to_string()));
+        tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
+        shop
+    }
+
+    /// Runs the command in a folder. In the flags, `SHOP` stands for the origin. The output becomes one line.
+    pub(super) async fn race(&self, flags: &[&str], folder: &std::path::Path) -> (i32, String) {
+        let seat = if self.plan.has_named_seats { "{seat}" } else { "0" };
+        let mut command = command(&format!("race {}/buy/{{buyer}}/{seat}", self.origin), folder);
+        command.env("LOADTEST_RACE_SEATS", self.plan.seats.to_string());
+        // Each worker gets a buyer in the rush.
+        command.args(["--buyers", &(self.plan.seats + self.plan.workers).to_string()]);
+        let (status, text) =
+            run(command.args(flags.iter().map(|flag| flag.replace("SHOP", &self.origin)))).await;
+        (status.unwrap(), text.replace('\n', " "))
+    }
+
+    pub(super) fn sold(&self) -> usize {
+        self.records.lock().unwrap().tickets.len()
+    }
+
+    fn free(&self, seat: usize) -> usize {
+        let records = self.records.lock().unwrap();
+        let is_taken = self.plan.has_named_seats && records.tickets.iter().any(|ticket| ticket.seat == seat);
+        if is_taken { 0 } else { records.free }
+    }
+
+    fn id_of(&self, owner: &str) -> Option<usize> {
+        self.records.lock().unwrap().tickets.iter().position(|ticket| ticket.owner == owner).map(|at| at + 1)
+    }
+
+    /// Returns the id of the ticket.
+    async fn buy(&self, owner: String, seat: usize) -> Option<usize> {
+        let _worker = self.workers.acquire().await.unwrap();
+        let read = self.free(seat);
+        if read > 0 {
+            tokio::time::sleep(self.plan.race).await;
+        }
+        // The test has one thread, so the rest is atomic.
+        let free = self.free(seat);
+        let sells = match self.plan.write {
+            Write::Unchecked => true,
+            Write::Atomic | Write::LosesUpdates => free > 0,
+            Write::Optimistic => free == read,
+            Write::GuardsLastSeat => read > 1 || free > 0,
+        };
+        if read > 0 && sells && self.id_of(&owner).is_none() {
+            let mut records = self.records.lock().unwrap();
+            let base = if self.plan.write == Write::LosesUpdates { read } else { records.free };
+            records.free = base.saturating_sub(1);
+            records.tickets.push(Ticket { owner: owner.clone(), seat });
+        }
+        self.id_of(&owner)
+    }
+}
+
+async fn answer(
+    State(shop): State<Arc<Shop>>,
+    Path((buyer, seat)): Path<(String, usize)>,
+    headers: HeaderMap,
+    _body: String,
+) -> Response {
+    let key = headers["idempotency-key"].to_str().unwrap().to_owned();
+    let owner = if shop.plan.reset == Reset::KeepsTickets { buyer } else { key };
+    if shop.plan.has_queue {
+        tokio::spawn(async move { shop.buy(owner, seat).await });
+        return StatusCode::ACCEPTED.into_response();
+    }
+    match shop.buy(owner, seat).await {
+        Some(id) => (StatusCode::CREATED, format!(r#"{{"id": {}}}"#, 100 + id)).into_response(),
+        None => {
+            let mut records = shop.records.lock().unwrap();
+            if records.refusals_until_reset == 1 {
+                records.free = shop.plan.seats;
+            }
+            records.refusals_until_reset = records.refusals_until_reset.saturating_sub(1);
+            (StatusCode::CONFLICT, "sold out").into_response()
+        }
+    }
+}
+
+async fn reset(State(shop): State<Arc<Shop>>) -> StatusCode {
+    let mut records = shop.records.lock().unwrap();
+    records.resets += 1;
+    match shop.plan.reset {
+        Reset::Stops(status) if records.resets > 2 => return StatusCode::from_u16(status).unwrap(),
+        Reset::Late if records.resets > 1 => {
+            records.refusals_until_reset = shop.plan.seats + shop.plan.workers
+        }
+        Reset::Works | Reset::Late | Reset::Stops(_) => {
+            (records.free, records.tickets) = (shop.plan.seats, Vec::new())
+        }
+        Reset::DoesNothing => {}
+        Reset::AddsSeats => records.free += shop.plan.seats,
+        Reset::KeepsTickets => records.free = shop.plan.seats,
+    }
+    StatusCode::OK
+}
