@@ -209,7 +209,9 @@ fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     let said = shows_its_effect(&["7"]);
     assert!(said.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
     assert!(said.contains("The right answer is C: only the one with the condition."));
-    assert!(said.contains("whole sale lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 "));
+    assert!(
+        said.contains("whole sale lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 ")
+    );
     let calls = said.split("no lock, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
     assert!(calls.parse::<u32>().unwrap() > 20);
 }
