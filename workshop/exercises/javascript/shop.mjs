@@ -1,7 +1,10 @@
 // en: The calls of the shop. Write `await` before each one. You do not need to change this file.
 // es: Las llamadas de la tienda. Escribe `await` antes de cada una. No necesitas cambiar este archivo.
+import { syncBuiltinESMExports } from "node:module";
 import { connect } from "node:net";
 import { basename } from "node:path";
+import timers from "node:timers";
+import promisedTimers from "node:timers/promises";
 
 if (!process.env.SHOP_URL) {
   console.error(`Run it with / Ejecútalo con: last-ticket exercise N -- node ${basename(process.argv[1] ?? "")}`);
@@ -107,8 +110,8 @@ export function charge(options = {}) {
   return call("POST", "charge", named(options), (reply) => "ok" in reply);
 }
 
-// en: The rest of this file sends the calls, and finds errors that JavaScript would hide.
-// es: El resto de este archivo envía las llamadas y detecta errores que JavaScript ocultaría.
+// en: The next part sends the calls, and finds errors that JavaScript would hide.
+// es: La parte siguiente envía las llamadas y detecta errores que JavaScript ocultaría.
 
 const NOT_NAMED = `
  en: put the options into one object, as in write(0, { token }), read({ event }) or charge({ key })
@@ -188,8 +191,77 @@ function call(method, path, parameters, resultOf) {
  */
 async function send(method, path, body) {
   const socket = connect(Number(SHOP.port), SHOP.hostname).setEncoding("utf8");
-  socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`);
+  const headers = `Slept-Ms: ${Math.round(sleptMs)}\r\nContent-Length: ${Buffer.byteLength(body)}`;
+  socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\n${headers}\r\n\r\n${body}`);
   let reply = "";
   for await (const part of socket) reply += part;
+  nowMs += Number(reply.match(/elapsed-ms: (\d+)/)?.[1] ?? 0);
+  setImmediate(fireTimer);
   return JSON.parse(reply.slice(reply.indexOf("\r\n\r\n")));
 }
+
+// en: The rest gives your program the judge's clock. Replies move it forward, and a sleep returns at once.
+// es: El resto da a tu programa el reloj del juez. Las respuestas lo adelantan, y una espera no tarda nada.
+
+let nowMs = Number(process.env.SHOP_CLOCK_MS ?? 0);
+let sleptMs = 0;
+/** @type {Map<NodeJS.Timeout, { dueMs: number, action: () => void }>} */
+const pending = new Map();
+
+// en: Runs the next timer if it is due, or if the program waits for nothing else.
+// es: Ejecuta el siguiente temporizador si ya venció, o si el programa no espera nada más.
+function fireTimer() {
+  const ready = [...pending].filter(([handle, { dueMs }]) => dueMs <= nowMs || (!unfinished && handle.hasRef()));
+  const [next] = ready.sort(([, a], [, b]) => a.dueMs - b.dueMs);
+  if (!next) return;
+  const [handle, { dueMs, action }] = next;
+  clearTimeout(handle);
+  sleptMs += Math.max(dueMs - nowMs, 0);
+  setImmediate(fireTimer);
+  action();
+}
+
+function replaceClock() {
+  const [real, startMs] = [{ setTimeout, clearTimeout }, nowMs];
+  // en: Each reading takes a millisecond, so that a loop which only watches the clock ends.
+  // es: Cada lectura tarda un milisegundo, para que termine un bucle que solo mira el reloj.
+  const read = () => ++nowMs;
+  Date.now = read;
+  globalThis.Date = new Proxy(Date, {
+    construct: (date, given, kind) => Reflect.construct(date, given.length ? given : [read()], kind),
+    apply: () => String(new Date()),
+  });
+  performance.now = () => read() - startMs;
+  process.uptime = () => performance.now() / 1000;
+  const hrtime = ([seconds, nanos] = [0, 0]) => {
+    const ms = read() - seconds * 1000 - nanos / 1e6;
+    return [Math.floor(ms / 1000), (ms % 1000) * 1e6];
+  };
+  Object.assign(process, { hrtime: Object.assign(hrtime, { bigint: () => BigInt(read()) * 1000000n }) });
+
+  /** @type {(action: (...given: unknown[]) => void, ms?: number, ...given: unknown[]) => NodeJS.Timeout} */
+  const start = (action, ms = 0, ...given) => {
+    const handle = real.setTimeout(() => {}, 2 ** 31 - 1);
+    pending.set(handle, { dueMs: nowMs + Math.min(Number(ms) || 0, 1e12), action: () => action(...given) });
+    setImmediate(fireTimer);
+    return handle;
+  };
+  /** @param {NodeJS.Timeout} handle */
+  const clear = (handle) => {
+    pending.delete(handle);
+    real.clearTimeout(handle);
+  };
+  /** @type {(ms?: number, value?: unknown) => Promise<unknown>} */
+  const sleep = (ms, value) => new Promise((resolve) => start(resolve, ms, value));
+  Object.assign(start, { [Symbol.for("nodejs.util.promisify.custom")]: sleep });
+  for (const owner of [globalThis, timers]) Object.assign(owner, { setTimeout: start, clearTimeout: clear });
+  Object.assign(promisedTimers, { setTimeout: sleep });
+  AbortSignal.timeout = (ms) => {
+    const controller = new AbortController();
+    start(() => controller.abort(new DOMException("timeout", "TimeoutError")), ms).unref();
+    return controller.signal;
+  };
+  syncBuiltinESMExports();
+}
+
+if (nowMs) replaceClock();

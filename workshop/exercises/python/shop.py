@@ -6,7 +6,8 @@ import json
 import os
 import socket
 import sys
-from typing import NamedTuple
+import time
+from typing import Any, NamedTuple
 
 if "SHOP_URL" not in os.environ:
     sys.exit(f"Run it with / Ejecútalo con: last-ticket exercise N -- python3 {sys.argv[0]}")
@@ -124,9 +125,67 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
     _, _, address, base = os.environ["SHOP_URL"].split("/")
     host, port = address.split(":")
     body = json.dumps(parameters, default=str)
-    request = f"{method} /{base}/{path} HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+    slept = f"Slept-Ms: {_Clock.slept_ms}\r\n"
+    request = f"{method} /{base}/{path} HTTP/1.0\r\n{slept}Content-Length: {len(body)}\r\n\r\n{body}"
     with socket.socket() as connection:
         connection.connect((host, int(port)))
         connection.sendall(request.encode())
-        reply = connection.makefile("rb").read()
-    return dict(json.loads(reply.partition(b"\r\n\r\n")[2]))
+        head, _, reply = connection.makefile("rb").read().partition(b"\r\n\r\n")
+    _Clock.now_ms += int(head.partition(b"elapsed-ms:")[2].partition(b"\r")[0] or 0)
+    return dict(json.loads(reply))
+
+
+# en: The rest of this file gives your program the judge's clock. Replies move it forward, and a sleep returns at once.
+# es: El resto de este archivo da a tu programa el reloj del juez. Las respuestas lo adelantan, y un sleep no tarda nada.
+class _Clock:
+    now_ms = int(os.environ.get("SHOP_CLOCK_MS", 0))
+    slept_ms = 0
+
+    # en: Each reading takes a millisecond, so that a loop which only watches the clock ends.
+    # es: Cada lectura tarda un milisegundo, para que termine un bucle que solo mira el reloj.
+    @classmethod
+    def read(cls) -> float:
+        cls.now_ms += 1
+        return cls.now_ms / 1000
+
+    @classmethod
+    def sleep(cls, seconds: float) -> None:
+        cls.slept_ms += int(min(max(seconds, 0), 10**9) * 1000)
+
+
+def _replace_clock() -> None:
+    real: Any = type(time)("real")
+    vars(real).update(vars(time))
+    dates: Any = sys.modules.get("datetime") or __import__("_datetime")
+
+    # en: These modules wait in real time, so they need the real clock.
+    # es: Estos módulos esperan en tiempo real, así que necesitan el reloj real.
+    def monotonic() -> Any:
+        caller = sys._getframe(1).f_globals.get("__name__", "").partition(".")[0]
+        waits = caller in ("asyncio", "concurrent", "multiprocessing", "queue", "subprocess", "threading")
+        return real.monotonic() if waits else _Clock.read()
+
+    def or_now(convert: Any) -> Any:
+        return lambda seconds=None: convert(_Clock.read() if seconds is None else seconds)
+
+    new: dict[str, Any] = {"sleep": _Clock.sleep, "time": _Clock.read, "perf_counter": _Clock.read, "monotonic": monotonic}
+    new.update({f"{name}_ns": lambda: round(_Clock.read() * 1000) * 10**6 for name in ("time", "perf_counter", "monotonic")})
+    new.update({name: or_now(getattr(real, name)) for name in ("gmtime", "localtime", "ctime")})
+    new["strftime"] = lambda pattern, moment=None: real.strftime(pattern, moment or time.localtime())
+    new["asctime"] = lambda moment=None: real.asctime(moment or time.localtime())
+    replacements = {id(getattr(real, name)): function for name, function in new.items()}
+    readers = {
+        "today": classmethod(lambda cls: cls.fromtimestamp(_Clock.read())),
+        "now": classmethod(lambda cls, tz=None: cls.fromtimestamp(_Clock.read(), tz)),
+        "utcnow": classmethod(lambda cls: cls.now(dates.timezone.utc).replace(tzinfo=None)),
+    }
+    for kind in (dates.date, dates.datetime):
+        replacements[id(kind)] = type(kind.__name__, (kind,), {name: it for name, it in readers.items() if hasattr(kind, name)})
+    # en: Your program may have imported them already, as in `from time import sleep`.
+    # es: Puede que tu programa ya los haya importado, como en `from time import sleep`.
+    for module in (time, dates, sys.modules["__main__"]):
+        vars(module).update({name: replacements[id(it)] for name, it in vars(module).items() if id(it) in replacements})
+
+
+if _Clock.now_ms:
+    _replace_clock()

@@ -2,8 +2,10 @@
 //! es: Las llamadas de la tienda. No necesitas cambiar este archivo.
 #![allow(dead_code)]
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use ::std::io::{Read, Write};
+use ::std::net::TcpStream;
+use ::std::sync::Mutex;
+use ::std::time::Duration;
 
 pub use self::With::{Tickets, Token, Version};
 
@@ -105,9 +107,13 @@ pub fn call(method: &str, path: &str) -> String {
     let url = variable("SHOP_URL");
     let (address, base) = url.trim_start_matches("http://").split_once('/').expect(&url);
     let mut connection = TcpStream::connect(address).expect(&url);
-    connection.write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n\r\n").as_bytes()).expect(&url);
+    let slept = clock(|clock| clock.slept).map(|slept| format!("Slept-Ms: {}\r\n", slept.as_millis()));
+    let slept = slept.unwrap_or_default();
+    connection.write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n{slept}\r\n").as_bytes()).expect(&url);
     let mut reply = String::new();
     connection.read_to_string(&mut reply).expect(&url);
+    let elapsed_ms = reply.lines().find_map(|line| line.strip_prefix("elapsed-ms: ")?.parse().ok());
+    clock(|clock| clock.elapsed += Duration::from_millis(elapsed_ms.unwrap_or(0)));
     reply.split_once("\r\n\r\n").expect(&reply).1.to_string()
 }
 
@@ -129,4 +135,120 @@ fn encode(text: &str) -> String {
 
 fn variable(name: &str) -> String {
     std::env::var(name).expect("Run it with / Ejecútalo con: last-ticket exercise N -- cargo run -q --bin …")
+}
+
+// en: The rest of this file is the judge's clock. Replies move it forward, and a sleep returns at once.
+// es: El resto de este archivo es el reloj del juez. Las respuestas lo adelantan, y un sleep no tarda nada.
+struct Clock {
+    elapsed: Duration,
+    /// en: None until the program uses this clock.
+    /// es: None hasta que el programa usa este reloj.
+    slept: Option<Duration>,
+}
+
+fn clock<T>(work: impl FnOnce(&mut Clock) -> T) -> T {
+    static CLOCK: Mutex<Clock> = Mutex::new(Clock { elapsed: Duration::ZERO, slept: None });
+    work(&mut CLOCK.lock().expect("no work panics"))
+}
+
+// en: Each reading takes a millisecond, so that a loop which only watches the clock ends.
+// es: Cada lectura tarda un milisegundo, para que termine un bucle que solo mira el reloj.
+fn read_clock() -> Duration {
+    let start = Duration::from_millis(variable("SHOP_CLOCK_MS").parse().expect("a number"));
+    clock(|clock| {
+        clock.slept.get_or_insert(Duration::ZERO);
+        clock.elapsed += Duration::from_millis(1);
+        start + clock.elapsed
+    })
+}
+
+/// en: The standard library, with the judge's clock in `sleep`, `Instant` and `SystemTime`.
+/// es: La biblioteca estándar, con el reloj del juez en `sleep`, `Instant` y `SystemTime`.
+#[allow(unused_imports)]
+pub mod std {
+    pub use ::std::*;
+
+    pub mod thread {
+        pub use ::std::thread::*;
+        use ::std::time::Duration;
+
+        pub fn sleep(time: Duration) {
+            let time = time.min(Duration::from_secs(1_000_000_000));
+            super::super::clock(|clock| *clock.slept.get_or_insert(Duration::ZERO) += time);
+        }
+    }
+
+    pub mod time {
+        use ::std::ops::{Add, AddAssign, Sub};
+        pub use ::std::time::*;
+
+        macro_rules! moment {
+            ($name:ident, $difference:ty) => {
+                #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+                pub struct $name(::std::time::SystemTime);
+
+                impl $name {
+                    pub fn now() -> Self {
+                        Self(::std::time::UNIX_EPOCH + super::super::read_clock())
+                    }
+                    pub fn elapsed(&self) -> $difference {
+                        Self::now().duration_since(*self)
+                    }
+                    pub fn checked_add(&self, time: Duration) -> Option<Self> {
+                        self.0.checked_add(time).map(Self)
+                    }
+                    pub fn checked_sub(&self, time: Duration) -> Option<Self> {
+                        self.0.checked_sub(time).map(Self)
+                    }
+                }
+                impl Add<Duration> for $name {
+                    type Output = Self;
+                    fn add(self, time: Duration) -> Self {
+                        Self(self.0 + time)
+                    }
+                }
+                impl AddAssign<Duration> for $name {
+                    fn add_assign(&mut self, time: Duration) {
+                        self.0 += time;
+                    }
+                }
+                impl Sub<Duration> for $name {
+                    type Output = Self;
+                    fn sub(self, time: Duration) -> Self {
+                        Self(self.0 - time)
+                    }
+                }
+            };
+        }
+        moment!(SystemTime, Result<Duration, SystemTimeError>);
+        moment!(Instant, Duration);
+
+        pub const UNIX_EPOCH: SystemTime = SystemTime(::std::time::UNIX_EPOCH);
+
+        impl SystemTime {
+            pub const UNIX_EPOCH: Self = UNIX_EPOCH;
+            pub fn duration_since(&self, earlier: Self) -> Result<Duration, SystemTimeError> {
+                self.0.duration_since(earlier.0)
+            }
+        }
+
+        impl Instant {
+            pub fn checked_duration_since(&self, earlier: Self) -> Option<Duration> {
+                self.0.duration_since(earlier.0).ok()
+            }
+            pub fn saturating_duration_since(&self, earlier: Self) -> Duration {
+                self.duration_since(earlier)
+            }
+            pub fn duration_since(&self, earlier: Self) -> Duration {
+                self.checked_duration_since(earlier).unwrap_or_default()
+            }
+        }
+
+        impl Sub for Instant {
+            type Output = Duration;
+            fn sub(self, earlier: Self) -> Duration {
+                self.duration_since(earlier)
+            }
+        }
+    }
 }

@@ -11,13 +11,7 @@ use crate::model::{BOTH, Who};
 
 pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by == FoundBy::Clock {
-        return matches!(failure.wrong, Wrong::NotCharged { .. }).then(|| {
-            tr!(
-                lang,
-                "Two purchases get the same key if they read the clock at the same moment.",
-                "Dos compras reciben la misma clave si leen el reloj en el mismo instante."
-            )
-        });
+        return Some(clock(failure, lang));
     }
     let forgotten = failure.outputs.iter().any(|(_, output)| reports_missing_await(output)).then(|| {
         tr!(
@@ -40,6 +34,30 @@ pub(super) fn reports_missing_await(output: &str) -> bool {
     ["this call needs \"await\"", "le falta \"await\"", "' was never awaited"]
         .iter()
         .any(|it| output.contains(it))
+}
+
+fn clock(failure: &Failure, lang: Lang) -> String {
+    match failure.wrong {
+        Wrong::NotCharged { .. } => tr!(
+            lang,
+            "Two purchases get the same key if they read the clock at the same moment.",
+            "Dos compras reciben la misma clave si leen el reloj en el mismo instante."
+        ),
+        Wrong::ChargedTwice { .. } => tr!(
+            lang,
+            "One request can come at 23:59:59 and the next at 00:00:00. Their keys or lock names then differ, \
+             even if you round the time to a day. Make them from the purchase alone.",
+            "Una petición puede llegar a las 23:59:59 y la siguiente a las 00:00:00. Entonces sus claves o nombres \
+             de bloqueo difieren, aunque redondees la hora a un día. Créalos solo a partir de la compra."
+        ),
+        _ => tr!(
+            lang,
+            "One copy can start at 23:59:59 and the other at 00:00:00. Their locks then have different names, so \
+             neither waits. Leave the time out of the name.",
+            "Una copia puede empezar a las 23:59:59 y la otra a las 00:00:00. Entonces sus bloqueos tienen nombres \
+             distintos y ninguna espera. No pongas la hora en el nombre."
+        ),
+    }
 }
 
 fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::report::Report;
 use super::watch::Sources;
-use super::{could_not_run, note, say};
+use super::{UNKNOWN, could_not_run, note, say};
 use crate::catalogue::Exercise;
 use crate::judge::{Error, Judge, Verdict};
 use crate::lang::{Lang, tr};
@@ -65,6 +65,10 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
                 note(&format!("\n{output}"));
             }
             verdict.failure.is_some().into()
+        }
+        Err(error) if error.is_a_limit() => {
+            note(&report.unknown(&error));
+            UNKNOWN
         }
         Err(error) => could_not_run(lang, &report.error(&error)),
     }

@@ -5,12 +5,11 @@ use std::os::unix::process::ExitStatusExt as _;
 
 use super::report::Report;
 use super::table::{Narrator, copy_name};
-use super::{causes, line_ends, old_helper};
-use crate::judge::{Error, RUNS_MAX};
+use super::{causes, limits, line_ends, old_helper};
+use crate::judge::Error;
 use crate::lang::tr;
 use crate::model::call::{Call, Next};
 use crate::model::order::{CALLS_MAX, REPEATS_MAX};
-use crate::model::search::STATES_MAX;
 use crate::model::world::World;
 use crate::plan::exercise_command;
 use crate::program::Problem;
@@ -21,6 +20,12 @@ use crate::program::process::OUTPUT_BYTES_MAX;
 const SHOWN_STEPS_MAX: usize = 16;
 
 impl Report<'_> {
+    /// Returns the verdict for a limit of the judge.
+    pub(super) fn unknown(&self, error: &Error) -> String {
+        let reason = self.error(error);
+        tr!(self.lang, "unknown: {reason}", "desconocido: {reason}")
+    }
+
     pub(super) fn error(&self, error: &Error) -> String {
         match (line_ends::advice(self.program, self.lang), error) {
             // The file exists. What was not found is the interpreter in its first line, with a CR in its name.
@@ -67,11 +72,8 @@ impl Report<'_> {
                     "no se puede iniciar {name:?}: {reason}.\nEmpieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node {file}.mjs` o `-- ./programa`."
                 )
             }
-            Error::TooLarge => tr!(
-                lang,
-                "the verdict is unknown: the program has too many orders (over {RUNS_MAX} runs or {STATES_MAX} states). Make fewer calls.",
-                "el veredicto es desconocido: el programa tiene demasiados órdenes (más de {RUNS_MAX} ejecuciones o {STATES_MAX} estados). Haz menos llamadas."
-            ),
+            Error::TooLarge => limits::too_many_orders(lang),
+            Error::UnclearName(name) => limits::unclear_name(name, lang),
             Error::Run { world, who, problem, steps, output } => {
                 let own = steps.iter().filter(|(by, _)| by == who);
                 let earlier: Vec<_> = own.filter_map(|(_, step)| Some(step.exchange()?.0)).collect();
@@ -121,14 +123,9 @@ impl Report<'_> {
                     tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
                 }
             },
-            Problem::Silent => {
-                let time = humantime::format_duration(self.program.timeout);
-                tr!(
-                    lang,
-                    "hangs: no call and no end for {time}.\nIt may wait only for the shop. If it is just slow, raise --timeout.",
-                    "está colgado: no llamó ni terminó en {time}.\nSolo debe esperar a la tienda. Si es lento, aumenta --timeout."
-                )
-            }
+            Problem::Silent => limits::silent(self.program, lang),
+            Problem::Slow => limits::slow(self.program, lang),
+            Problem::LongLoop => limits::long_loop(lang),
             Problem::Flood => {
                 let size = OUTPUT_BYTES_MAX >> 20;
                 tr!(
@@ -139,8 +136,8 @@ impl Report<'_> {
             }
             Problem::Endless => tr!(
                 lang,
-                "retries for ever.\nThe limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
-                "reintenta sin fin.\nEl límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en total."
+                "retries for ever, or more often than the judge follows.\nThe limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
+                "reintenta sin fin, o más veces de las que sigue el juez.\nEl límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en total."
             ),
             Problem::Disconnected => tr!(
                 lang,
@@ -199,13 +196,16 @@ impl Report<'_> {
                 "A number changes from run to run. Take tokens and versions from the shop's replies, not from the clock or by chance.",
                 "Un número cambia en cada ejecución. Toma los tokens y las versiones de las respuestas de la tienda, no del reloj ni del azar."
             ),
-            _ if is_retry(before) || is_retry(now) => tr!(
-                lang,
-                "Its loop seems to end at a deadline, or by chance. A deadline can be right, but the judge does not control the clock.\n\
+            _ if is_retry(before) || is_retry(now) => {
+                tr!(
+                    lang,
+                    "Its loop seems to end at a deadline, or by chance. A deadline can be right, but the judge does not control this program's clock.\n\
                  Count the attempts instead: for example, stop after 5.",
-                "Su bucle parece terminar al vencer un plazo, o al azar. Un plazo puede ser correcto, pero el juez no controla el reloj.\n\
+                    "Su bucle parece terminar al vencer un plazo, o al azar. Un plazo puede ser correcto, pero el juez no controla el reloj de este programa.\n\
                  Cuenta los intentos: por ejemplo, termina después de 5."
-            ),
+                ) + "\n"
+                    + &limits::clock_advice(lang)
+            }
             _ => tr!(
                 lang,
                 "Only the shop's replies may choose the next call: not chance, the clock, a file or the order of a set.",
@@ -215,7 +215,7 @@ impl Report<'_> {
         let mut narrator = Narrator::new(world, lang, &[]);
         let [before, now] = [before, now].map(|next| match next {
             Next::Call(call) => narrator.call(call),
-            Next::End | Next::Sleep => tr!(lang, "no further call", "ninguna llamada más"),
+            Next::End => tr!(lang, "no further call", "ninguna llamada más"),
         });
         tr!(
             lang,

@@ -3,6 +3,7 @@
 mod causes;
 mod check;
 mod errors;
+mod limits;
 mod line_ends;
 mod old_helper;
 mod report;
@@ -28,13 +29,15 @@ pub use starters::Language;
 pub use task::{Judgement, Task};
 pub use watch::Sources;
 
-/// The exit status if there is no verdict.
+/// The exit status if the program or the command has an error.
 pub const COULD_NOT_RUN: u8 = 3;
+/// The exit status if the judge has reached a limit of its own.
+const UNKNOWN: u8 = 4;
 
 /// Fix a race in your own program, in any language; a judge tries the orders of its calls
 #[derive(Clone, Debug, clap::Parser)]
 #[command(
-    after_help = "Exit status: 0 solved, 1 not yet, 3 could not run.\nEn español: last-ticket exercise --lang es"
+    after_help = "Exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.\nEn español: last-ticket exercise --lang es"
 )]
 pub struct ExerciseArgs {
     /// Number of the exercise; `init` writes the starters into this folder; `calls` describes the HTTP calls
@@ -75,7 +78,7 @@ pub struct ExerciseArgs {
     timeout: Duration,
 }
 
-/// Runs the command. Returns the exit status: 0 solved, 1 not yet, 3 could not run.
+/// Runs the command. Returns the exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.
 ///
 /// Call it from `main` only: it handles the signals of the process, and ends all children that start while it judges.
 pub async fn run(args: ExerciseArgs) -> ExitCode {
@@ -118,9 +121,7 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
     if let Some((name, rest)) = args.command.split_first() {
         let program =
             Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
-        if let Some(line) = old_helper::update(lang) {
-            note(&line);
-        }
+        Language::ALL.into_iter().filter_map(|it| old_helper::update(it, lang)).for_each(|line| note(&line));
         return check::run(exercise, &program, lang, args.watch).await;
     }
     if args.watch {

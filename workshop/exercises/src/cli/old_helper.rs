@@ -1,29 +1,40 @@
-//! Replaces the `shop.py` of releases up to 0.5.0, in which `with shop.lock(…)` does not work.
+//! Replaces the `shop.py`, `shop.mjs` or `shop.rs` of an earlier release.
 //!
-//! `old_helper.txt` is that file. A `shop.py` that differs from it has the learner's changes, and stays.
+//! A file with an unknown checksum has the learner's changes, and stays. It still works, with the real clock.
 
 use std::fs;
 
+use super::Language;
 use super::watch::beginning;
 use crate::catalogue::HELPER;
 use crate::lang::{Lang, tr, translate};
 
-pub(super) const FILE: &str = "shop.py";
+/// The [`checksum`] of each earlier helper, as `init` wrote it in English and in Spanish.
+const EARLIER: &[[u64; 2]] = &[
+    [0xeb3e_9843_2b85_f160, 0xff93_5449_2bf3_4acd], // shop.py
+    [0x8338_361f_0a66_3c1a, 0x4319_228b_800f_cbef], // shop.py
+    [0xc410_e14f_c2ca_c764, 0x8f6a_d7b1_2c6b_4c0f], // shop.rs
+    [0x02f0_a399_5cd5_3290, 0xf62c_99fd_71c8_4dac], // shop.rs
+    [0x57ee_49d3_2b50_a656, 0xe9aa_048a_4b0b_7bfe], // shop.rs
+    [0x9c18_9a39_9d74_cfbc, 0x9b76_0bad_8af1_f598], // shop.mjs
+    [0xb090_a683_2757_6e97, 0x3eaf_d745_e768_ebff], // shop.mjs
+    [0x3baf_7702_7a42_dc10, 0x4194_2778_af8a_3b24], // shop.mjs
+];
 
 /// Returns a line for the learner if it has replaced the file in the current folder.
-pub(super) fn update(lang: Lang) -> Option<String> {
-    let found = String::from_utf8(beginning(FILE.as_ref())?).ok()?;
-    let is_old = |lang: &Lang| found.lines().eq(translate(include_str!("old_helper.txt"), *lang).lines());
-    let [python, ..] = HELPER;
-    let new = translate(python, [Lang::En, Lang::Es].into_iter().find(is_old)?);
+pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
+    let file = language.file("shop");
+    let found = checksum(&String::from_utf8(beginning(file.as_ref())?).ok()?);
+    let is_old = |lang: &Lang| EARLIER.iter().any(|sums| sums[*lang as usize] == found);
+    let new = translate(HELPER[language as usize], [Lang::En, Lang::Es].into_iter().find(is_old)?);
     // If the folder is read-only or the disk is full, the old file stays whole and still works.
-    let temporary = format!(".{FILE}.{}", std::process::id());
-    let replaced = fs::write(&temporary, new).and_then(|()| fs::rename(&temporary, FILE));
+    let temporary = format!(".{file}.{}", std::process::id());
+    let replaced = fs::write(&temporary, new).and_then(|()| fs::rename(&temporary, &file));
     replaced.inspect_err(|_| drop(fs::remove_file(&temporary))).ok()?;
     Some(tr!(
         lang,
-        "updated {FILE} (it was from an earlier release)",
-        "actualizado: {FILE} (era de una versión anterior)"
+        "updated {file} (it was from an earlier release)",
+        "actualizado: {file} (era de una versión anterior)"
     ))
 }
 
@@ -31,4 +42,10 @@ pub(super) fn update(lang: Lang) -> Option<String> {
 pub(super) fn is_blamed_by(output: &str) -> bool {
     let errors = ["AttributeError: __enter__", "'int' object does not support the context manager"];
     output.contains("with shop.lock(") && errors.iter().any(|error| output.contains(error))
+}
+
+/// FNV-1a of the lines, whatever their line ends are. The hasher of the standard library may change between releases.
+fn checksum(text: &str) -> u64 {
+    let bytes = text.lines().flat_map(|line| line.bytes().chain([b'\n']));
+    bytes.fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
 }

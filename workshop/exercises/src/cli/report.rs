@@ -3,11 +3,11 @@
 use super::table::{BUYERS, Narrator, copy_name};
 use super::{causes, line_ends};
 use crate::catalogue::Exercise;
-use crate::judge::{Coverage, Failure, FoundBy, LOOP_RUNS_MAX, OUTAGE_TRIES_MAX, Tried, Verdict};
+use crate::judge::{Coverage, Failure, FoundBy, Verdict};
 use crate::lang::{Lang, plural, tr};
 use crate::layout::{self, paragraph};
-use crate::model::order::{LOSSES_MAX, REPEATS_MAX};
-use crate::model::search::{Loops, STATES_MAX};
+use crate::model::order::LOSSES_MAX;
+use crate::model::search::Loops;
 use crate::model::shop::Wrong;
 use crate::model::world::{Copies, World};
 use crate::model::{Faults, Goal, Who};
@@ -26,9 +26,9 @@ impl Report<'_> {
         let (lang, number) = (self.lang, self.exercise.number);
         let Some(failure) = &verdict.failure else {
             let next = Part::Exercise(number).what_follows(&lang.keep_in(plan::program()), lang);
-            return format!("{}\n{next}", self.solved(&verdict.tried));
+            return format!("{}\n{next}", self.solved(verdict));
         };
-        let (failure, bounds) = (self.not_yet(failure), self.bounds(&verdict.tried));
+        let (failure, bounds) = (self.not_yet(failure), self.bounds(verdict));
         let judge = exercise_command(lang, number);
         tr!(
             lang,
@@ -46,8 +46,8 @@ impl Report<'_> {
         tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
     }
 
-    pub(super) fn solved(&self, tried: &[Tried]) -> String {
-        let lang = self.lang;
+    pub(super) fn solved(&self, verdict: &Verdict) -> String {
+        let (lang, tried) = (self.lang, &verdict.tried);
         let solved = if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
             tr!(
                 lang,
@@ -61,7 +61,7 @@ impl Report<'_> {
                 "resuelto: no se encontró ningún error, pero no se probaron todos los órdenes."
             )
         };
-        let mut lines = vec![solved, self.bounds(tried)];
+        let mut lines = vec![solved, self.bounds(verdict)];
         if tried.iter().any(|tried| tried.gives_up) {
             let note = tr!(
                 lang,
@@ -136,7 +136,15 @@ impl Report<'_> {
             }
         };
         let table = Narrator::new(*world, lang, random_names).table(steps, waiting);
-        format!("{wrong}. {introduction}:\n{table}")
+        let skipped = match failure.has_skipped_turns {
+            true => tr!(
+                lang,
+                "\n(The loop has more turns than shown.)",
+                "\n(El bucle tiene más vueltas que las mostradas.)"
+            ),
+            false => String::new(),
+        };
+        format!("{wrong}. {introduction}:\n{table}{skipped}")
     }
 
     fn wrong(&self, world: World, wrong: Wrong) -> String {
@@ -221,7 +229,7 @@ impl Report<'_> {
         }
     }
 
-    fn bounds(&self, tried: &[Tried]) -> String {
+    fn bounds(&self, Verdict { tried, tries_max, .. }: &Verdict) -> String {
         let lang = self.lang;
         let orders = tried.iter().map(|tried| tried.orders).fold(0, u64::saturating_add);
         let worlds = tried.iter().map(|tried| self.world(tried.world)).collect::<Vec<_>>().join("; ");
@@ -235,8 +243,8 @@ impl Report<'_> {
             Faults::AnyPause => tr!(lang, "1 pause of any length", "1 pausa de cualquier duración"),
             Faults::Losses => tr!(
                 lang,
-                "{LOSSES_MAX} lost requests or replies, and up to {OUTAGE_TRIES_MAX} in an outage",
-                "{LOSSES_MAX} peticiones o respuestas perdidas, y hasta {OUTAGE_TRIES_MAX} en una caída"
+                "{LOSSES_MAX} lost requests or replies, and up to {tries_max} in an outage",
+                "{LOSSES_MAX} peticiones o respuestas perdidas, y hasta {tries_max} en una caída"
             ),
         };
         let text = tr!(
@@ -244,33 +252,15 @@ impl Report<'_> {
             "Orders tried: {orders}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
             "Órdenes probados: {orders}. Casos: {worlds}. Límites: 2 copias; {faults}."
         );
-        paragraph(&(text + &self.left_out(tried)))
-    }
-
-    fn left_out(&self, tried: &[Tried]) -> String {
-        match tried.iter().map(|tried| tried.coverage).max() {
-            None | Some(Coverage::AllOrders) => String::new(),
-            Some(Coverage::FirstTurns) => tr!(
-                self.lang,
-                " A repeated call is followed up to {REPEATS_MAX} times, and reordered only the first times. \
-                 If the program gives up later, what it then does is unknown.",
-                " Una llamada repetida se sigue hasta {REPEATS_MAX} veces, y solo se reordena las primeras. \
-                 Si el programa se rinde más tarde, no se sabe qué hace entonces."
-            ),
-            Some(Coverage::ShortOutage) => tr!(
-                self.lang,
-                " The judge did not wait for the whole outage. If the program gives up later, what it then does \
-                 is unknown. To find out, shorten its sleeps or raise --timeout.",
-                " El juez no esperó toda la caída. Si el programa se rinde más tarde, no se sabe qué hace \
-                 entonces. Para saberlo, acorta sus esperas o aumenta --timeout."
-            ),
-            Some(Coverage::TooManyOrders) => tr!(
-                self.lang,
-                " A repeated call has too many orders (over {LOOP_RUNS_MAX} further runs or {STATES_MAX} states). \
-                 With fewer attempts, the judge can try them all.",
-                " Una llamada repetida tiene demasiados órdenes (más de {LOOP_RUNS_MAX} ejecuciones adicionales o \
-                 {STATES_MAX} estados). Con menos intentos, el juez puede probarlos todos."
-            ),
+        if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
+            return paragraph(&text);
         }
+        paragraph(&tr!(
+            lang,
+            "{text} A repeated call is reordered only the first times. A loop that still waits after \
+             {tries_max} turns counts as one that never gives up.",
+            "{text} Una llamada repetida solo se reordena las primeras veces. Si un bucle sigue esperando tras \
+             {tries_max} vueltas, se considera que nunca se rinde."
+        ))
     }
 }

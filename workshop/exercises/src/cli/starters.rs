@@ -27,9 +27,11 @@ pub enum Language {
 }
 
 impl Language {
+    pub(super) const ALL: [Self; 3] = [Self::Python, Self::Rust, Self::JavaScript];
+
     pub(super) fn of_this_folder() -> Self {
         let has_helper = |language: &Self| Path::new(&language.file("shop")).exists();
-        [Self::Python, Self::Rust, Self::JavaScript].into_iter().find(has_helper).unwrap_or(Self::Python)
+        Self::ALL.into_iter().find(has_helper).unwrap_or(Self::Python)
     }
 
     /// Returns whether the current folder has a starter in this language.
@@ -96,8 +98,8 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
         ));
     }
     for (name, text) in files(language, lang) {
-        if name == old_helper::FILE
-            && let Some(line) = old_helper::update(lang)
+        if name == language.file("shop")
+            && let Some(line) = old_helper::update(language, lang)
         {
             report(&line);
             continue;

@@ -27,6 +27,8 @@ pub enum Judgement {
     NotYet(String),
     /// The program could not be run to its end.
     Unknown(String),
+    /// The judge has reached a limit of its own before it has seen the end.
+    Undecided(String),
 }
 
 impl Task {
@@ -78,12 +80,13 @@ impl Task {
         let report = Report { exercise: self.exercise, program: &self.program, lang: self.lang };
         match check::verdict(self.exercise, &self.program, self.lang).await {
             Ok(verdict) => match &verdict.failure {
-                None => Judgement::Solved(report.solved(&verdict.tried)),
+                None => Judgement::Solved(report.solved(&verdict)),
                 Some(failure) => {
                     let parts = [vec![report.not_yet(failure)], report.outputs(failure)];
                     Judgement::NotYet(parts.concat().join("\n\n"))
                 }
             },
+            Err(error) if error.is_a_limit() => Judgement::Undecided(report.unknown(&error)),
             Err(error) => Judgement::Unknown(super::no_verdict(self.lang, &report.error(&error))),
         }
     }

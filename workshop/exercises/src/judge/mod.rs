@@ -9,16 +9,20 @@
 //! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more runs test
 //! this: they look for keys and names from the clock, for random decisions, and for two calls at once. Where
 //! replies can be lost, a long outage comes last.
+//!
+//! A program passes only if all of this was completed. A limit of time, calls, runs or states is an [`Error`].
 
+mod later;
 mod outage;
 mod runs;
 mod times;
 mod together;
+mod waits;
 
 use std::io;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures::{StreamExt as _, TryStreamExt as _, future, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use tokio::sync::Semaphore;
 
@@ -26,29 +30,33 @@ use crate::catalogue::Exercise;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next};
 use crate::model::order::{Order, Step};
-use crate::model::search::{Findings, Loops, Stop, search};
+use crate::model::search::{Findings, Loops, Stop, add_wait, search};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
-use crate::model::{BOTH, Faults, Who};
+use crate::model::{Faults, Who};
+use crate::program::clock::Moment;
 use crate::program::{Problem, Program, Running};
-pub(crate) use outage::OUTAGE_TRIES_MAX;
-use runs::{blame, next_second};
+use runs::blame;
 use together::Pace;
 
 /// Runs of the program for the search in one world.
 pub(crate) const RUNS_MAX: usize = 2_000;
 /// Further runs, in all worlds together, for the orders in which a loop is interrupted.
 pub(crate) const LOOP_RUNS_MAX: usize = 500;
+/// The tries of an outage or of a wait. A loop that outlasts them counts as one that never gives up.
+const TRIES_MAX: usize = 1_000;
+/// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of five.
+const REAL_TIME_TRIES_MAX: usize = 150;
 /// More than there are processors, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;
 /// Orders that are run again before a program passes, to notice random decisions.
 const REPEATED_ORDERS: usize = 4;
-/// The delay of each reply in these orders. A program that does not wait for replies sends its next call in this time.
-const REPLY_DELAY: Duration = Duration::from_millis(40);
 
 pub(crate) struct Verdict {
     pub(crate) tried: Vec<Tried>,
     pub(crate) failure: Option<Failure>,
+    /// How long an outage or a wait has lasted at most.
+    pub(crate) tries_max: usize,
 }
 
 /// What the judge has tried in one world.
@@ -62,16 +70,12 @@ pub(crate) struct Tried {
     kept_lock: Option<(Order, Wrong)>,
 }
 
-/// Whether a bound has left orders out. A later variant leaves out more.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// Whether a bound has left orders out.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Coverage {
     AllOrders,
-    /// The later turns of a loop were not interrupted, or not followed.
+    /// The later turns of a loop were not interrupted.
     FirstTurns,
-    /// The orders of the loops need too many runs or states.
-    TooManyOrders,
-    /// The program sleeps too long for all tries of an outage.
-    ShortOutage,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -92,13 +96,35 @@ pub(crate) struct Failure {
     pub(crate) waiting: Vec<(Who, Call)>,
     pub(crate) random_names: Vec<Name>,
     pub(crate) outputs: Vec<(Who, String)>,
+    /// Whether `steps` lacks turns of a long loop.
+    pub(crate) has_skipped_turns: bool,
 }
 
 /// Why there is no verdict.
 pub(crate) enum Error {
     Start(io::Error),
-    Run { world: World, who: Who, problem: Problem, steps: Vec<(Who, Step)>, output: String },
+    Run {
+        world: World,
+        who: Who,
+        problem: Problem,
+        steps: Vec<(Who, Step)>,
+        output: String,
+    },
     TooLarge,
+    /// The verdict depends on whether this key or lock name is made from the real clock.
+    UnclearName(Name),
+}
+
+impl Error {
+    /// Returns whether the judge has reached a limit of its own, so that the program may well be right.
+    pub(crate) fn is_a_limit(&self) -> bool {
+        use Problem::{Endless, Flood, LongLoop, Silent, Slow};
+        match self {
+            Self::Start(_) => false,
+            Self::Run { problem, .. } => matches!(problem, Silent | Slow | Endless | LongLoop | Flood),
+            Self::TooLarge | Self::UnclearName(_) => true,
+        }
+    }
 }
 
 pub(crate) struct Judge<'a> {
@@ -109,37 +135,69 @@ pub(crate) struct Judge<'a> {
     behaviour: Behaviour,
     /// Limits the copies before their first call, so that they do not slow each other down until the timeout.
     starting: Semaphore,
+    /// Whether the program's helper has replaced its clock and its sleeps.
+    controls_clock: AtomicBool,
+    /// When each copy starts.
+    moments: [Moment; 2],
+    /// The turns of each long loop that the search does not see.
+    skipped_turns: usize,
+    /// Where the latest search has left a loop.
+    waits: Vec<(Order, Who)>,
 }
 
 impl<'a> Judge<'a> {
     pub(crate) fn new(exercise: &'a Exercise, program: &'a Program, progress: &'a ProgressBar) -> Self {
         let starting = Semaphore::new(2 * std::thread::available_parallelism().map_or(1, usize::from));
-        Self { exercise, program, progress, behaviour: Behaviour::default(), starting }
+        Self {
+            exercise,
+            program,
+            progress,
+            behaviour: Behaviour::default(),
+            starting,
+            controls_clock: AtomicBool::new(false),
+            moments: [Moment::First; 2],
+            skipped_turns: 0,
+            waits: Vec::new(),
+        }
     }
 
     pub(crate) async fn verdict(mut self) -> Result<Verdict, Error> {
-        let mut verdict = self.search_all_worlds().await?;
+        // 1. Both copies start at the same moment.
+        let mut verdict = self.search_to_the_end().await?;
+        if verdict.failure.is_none() {
+            verdict.failure = self.pay_twice_in_one_second().await?;
+        }
         if verdict.failure.is_some() {
             return Ok(verdict);
         }
-        // A name from the clock looks stable in quick runs. From here on, it is another one.
-        next_second().await;
-        verdict.failure = self.pay_twice_in_one_second().await?;
-        if verdict.failure.is_none() {
-            let changed = self.repeat(&verdict.tried).await?;
-            // The copies had this name in common only because they ran in the same second.
-            if self.behaviour.shared_names().iter().any(|name| changed.contains(name)) {
-                self.behaviour.forget(1);
-                verdict = self.search_all_worlds().await?;
-            }
+        // 2. The second copy starts later. That matters if the clock has given both the same name.
+        self.moments = [Moment::Later; 2];
+        let names = self.repeat(&verdict.tried).await?;
+        self.moments = [Moment::First, Moment::Later];
+        if self.behaviour.shared_names().iter().any(|name| names.changed.contains(name)) {
+            self.behaviour.forget(1);
+            verdict = self.search_to_the_end().await?;
+            verdict.failure = verdict.failure.map(|failure| Failure { found_by: FoundBy::Clock, ..failure });
         }
-        verdict.failure = verdict.failure.map(|failure| Failure { found_by: FoundBy::Clock, ..failure });
+        // 3. A long outage.
         if verdict.failure.is_none() && self.exercise.faults == Faults::Losses {
+            self.skipped_turns = 0;
             let (tried, failure) = self.try_outages().await?;
             verdict.tried.push(tried);
             verdict.failure = failure;
         }
-        Ok(verdict)
+        match self.doubtful(&verdict, &names) {
+            Some(name) => Err(Error::UnclearName(name.clone())),
+            None => Ok(verdict),
+        }
+    }
+
+    fn controls_clock(&self) -> bool {
+        self.controls_clock.load(Ordering::Relaxed)
+    }
+
+    fn tries_max(&self) -> usize {
+        if self.controls_clock() { TRIES_MAX } else { REAL_TIME_TRIES_MAX }
     }
 
     async fn search_all_worlds(&mut self) -> Result<Verdict, Error> {
@@ -157,7 +215,7 @@ impl<'a> Judge<'a> {
                 None => None,
             };
             if failure.is_some() {
-                return Ok(Verdict { tried, failure });
+                return Ok(Verdict { tried, failure, tries_max: self.tries_max() });
             }
         }
         let mut failure = self.interrupt_loops(&mut tried).await?;
@@ -167,7 +225,7 @@ impl<'a> Judge<'a> {
         {
             failure = Some(self.show(Stop::Wrong(order, wrong), Loops::Whole).await?);
         }
-        Ok(Verdict { tried, failure })
+        Ok(Verdict { tried, failure, tries_max: self.tries_max() })
     }
 
     /// Searches again in each world in which orders of a loop were left out.
@@ -179,7 +237,6 @@ impl<'a> Judge<'a> {
             tried.gives_up |= findings.gives_up;
             tried.kept_lock = tried.kept_lock.take().or(findings.kept_lock);
             tried.coverage = match findings.stop {
-                Some(Stop::TooLarge) => Coverage::TooManyOrders,
                 Some(stop) => return self.show(stop, Loops::Interrupted).await.map(Some),
                 None if findings.has_repeats => Coverage::FirstTurns,
                 None => Coverage::AllOrders,
@@ -210,9 +267,10 @@ impl<'a> Judge<'a> {
         runs_left: &mut usize,
     ) -> Result<Findings, Error> {
         loop {
-            let findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
+            let mut findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
             // Among interrupted loops, the search for a shorter failure could use up the runs.
             if findings.questions.is_empty() || (loops == Loops::Interrupted && findings.stop.is_some()) {
+                findings.waits.drain(..).for_each(|(order, who)| add_wait(&mut self.waits, order, who));
                 return Ok(findings);
             }
             if findings.questions.len() > *runs_left {
@@ -226,30 +284,6 @@ impl<'a> Judge<'a> {
             }
         }
     }
-
-    /// Plays orders of each world again, slowly. Returns the keys and names for which the copies have now chosen others.
-    async fn repeat(&self, tried: &[Tried]) -> Result<Vec<Name>, Error> {
-        let per_world = REPEATED_ORDERS.div_ceil(tried.len());
-        let orders = tried.iter().flat_map(|tried| tried.samples.iter().cycle().take(per_world));
-        let runs = orders.flat_map(|order| BOTH.map(|who| self.replay(order, who, Some(REPLY_DELAY))));
-        let mut changed = Vec::new();
-        for copy in future::join_all(runs).await {
-            changed.extend(copy?.random_names());
-        }
-        Ok(changed)
-    }
-
-    /// Runs two purchases in the same second. Where replies can be lost, the second purchase then retries in the next
-    /// second. A key from the clock is equal where it must differ, or differs where it must be equal.
-    async fn pay_twice_in_one_second(&self) -> Result<Option<Failure>, Error> {
-        let goal = self.exercise.goal;
-        if !goal.is_payment()
-            || !self.behaviour.has_call(|call| matches!(call, Call::Charge { key: Some(_) }))
-        {
-            return Ok(None);
-        }
-        self.run_together(World::two_purchases(goal), Pace::RealTime).await
-    }
 }
 
 async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>, found_by: FoundBy) -> Failure {
@@ -261,5 +295,15 @@ async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>, found_by:
     }
     let random_names = copies.iter().flat_map(Running::random_names).collect();
     let outputs = copies.iter_mut().map(|copy| (copy.who, copy.output())).collect();
-    Failure { wrong, world: order.world(), steps: order.steps, found_by, waiting, random_names, outputs }
+    let has_skipped_turns = copies.iter().any(Running::has_skipped_turns);
+    Failure {
+        wrong,
+        world: order.world(),
+        steps: order.steps,
+        found_by,
+        waiting,
+        random_names,
+        outputs,
+        has_skipped_turns,
+    }
 }

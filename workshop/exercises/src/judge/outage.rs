@@ -17,37 +17,31 @@ use crate::model::world::World;
 use crate::model::{BOTH, Faults};
 use crate::program::{Problem, Running};
 
-/// Charges in a row that get no reply. It is more than 100 tries, and than three nested loops of five.
-pub(crate) const OUTAGE_TRIES_MAX: u8 = 150;
-/// Few programs that sleep between their tries give up later than this.
-const USUAL_TRIES_MAX: u8 = 12;
 const LOSSES: [Loss; 2] = [Loss::Reply, Loss::Request];
 
 struct Outage {
     /// One for each of [`LOSSES`].
     orders: [Order; 2],
-    tries_max: u8,
-    lost: u8,
-    timeout: Duration,
+    tries_max: usize,
+    lost: usize,
+    /// The real time that a copy gets to come through the outage.
+    patience: Duration,
     is_over: bool,
-    /// Whether the program has slept for so long that the judge did not wait for all tries.
-    is_cut_short: bool,
     gave_up: bool,
 }
 
 impl Judge<'_> {
     /// Returns what was tried, and the failure that an outage shows, if any.
     pub(super) async fn try_outages(&self) -> Result<(Tried, Option<Failure>), Error> {
-        let mut longest = Outage::new(OUTAGE_TRIES_MAX, self.program.timeout);
+        let mut longest = Outage::new(self.tries_max(), self.program.patience());
         let mut failure = self.play_outage(&mut longest).await?;
         let mut orders = LOSSES.len() as u64;
         // A reply to the last try takes another path through the program. The search has tried the first tries.
-        if failure.is_none() && longest.gave_up && longest.lost > LOSSES_MAX + 1 {
-            failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.timeout)).await?;
+        if failure.is_none() && longest.gave_up && longest.lost > usize::from(LOSSES_MAX + 1) {
+            failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.patience())).await?;
             orders *= 2;
         }
-        let coverage = if longest.is_cut_short { Coverage::ShortOutage } else { Coverage::AllOrders };
-        let world = World::OUTAGE;
+        let (world, coverage) = (World::OUTAGE, Coverage::AllOrders);
         Ok((
             Tried { world, orders, coverage, gives_up: false, samples: Vec::new(), kept_lock: None },
             failure,
@@ -64,26 +58,24 @@ impl Judge<'_> {
                 }
                 Ok(None) if outage.is_over => break,
                 Ok(None) => (outage.gave_up, outage.is_over) = (true, true),
-                Err(Problem::Silent) if !outage.is_over => {
-                    outage.is_cut_short = true;
-                    break;
-                }
                 Err(problem) => {
                     let order = &outage.orders[0];
                     return Err(blame(&mut copies[who], order, order.steps.len(), problem));
                 }
             }
-            // The second click comes later, so a key from the clock is another one.
-            next_second().await;
+            // The second click comes later, also on the real clock.
+            if !self.controls_clock() {
+                next_second().await;
+            }
         }
         Ok(None)
     }
 }
 
 impl Outage {
-    fn new(tries_max: u8, timeout: Duration) -> Self {
+    fn new(tries_max: usize, patience: Duration) -> Self {
         let orders = LOSSES.map(|_| Order::new(World::OUTAGE, Faults::Losses));
-        Self { orders, tries_max, lost: 0, timeout, is_over: false, is_cut_short: false, gave_up: false }
+        Self { orders, tries_max, lost: 0, patience, is_over: false, gave_up: false }
     }
 
     /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
@@ -91,16 +83,25 @@ impl Outage {
         let (who, started) = (copy.who, Instant::now());
         let mut since_loss: Vec<Call> = Vec::new();
         loop {
+            if !self.is_over && started.elapsed() > self.patience {
+                return Err(Problem::Slow);
+            }
             let call = match copy.next().await {
                 Ok(Next::Call(call)) => call,
                 Ok(_) => break,
                 // A pause that doubles is soon longer than the timeout.
-                Err(Problem::Silent) if !self.is_over && started.elapsed() < self.time_max() => continue,
+                Err(Problem::Silent) if !self.is_over => continue,
                 // An exception is a usual way to give up.
-                Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX => break,
+                Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX.into() => {
+                    // The program has not chosen this end, so it is not blamed for its locks.
+                    if copy.may_overflow() {
+                        self.orders.iter_mut().for_each(|order| order.end(who));
+                    }
+                    break;
+                }
                 Err(problem) => return Err(problem),
             };
-            let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge(started.elapsed()) {
+            let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge() {
                 since_loss.clear();
                 self.orders.iter_mut().zip(LOSSES).for_each(|(order, loss)| order.lose(who, &call, loss));
                 Some(Reply::Timeout)
@@ -123,35 +124,14 @@ impl Outage {
         Ok(found.or_else(|| self.orders[0].end_with_lock(who)))
     }
 
-    /// How long the outage lasts for a program that sleeps. The judge is patient while the program may still give up.
-    fn time_max(&self) -> Duration {
-        if self.lost < USUAL_TRIES_MAX { self.timeout * 3 } else { self.timeout / 3 }
-    }
-
-    /// Decides whether a charge after this time is still in the outage, and counts it.
-    fn loses_charge(&mut self, elapsed: Duration) -> bool {
+    /// Decides whether a charge is still in the outage, and counts it.
+    fn loses_charge(&mut self) -> bool {
         self.is_over |= self.lost == self.tries_max;
-        self.is_cut_short |= !self.is_over && elapsed > self.time_max();
-        self.is_over |= self.is_cut_short;
-        self.lost += u8::from(!self.is_over);
+        self.lost += usize::from(!self.is_over);
         !self.is_over
     }
 
     fn find(&self, check: impl Fn(&Order) -> Option<Wrong>) -> Option<(Order, Wrong)> {
         self.orders.iter().find_map(|order| check(order).map(|wrong| (order.clone(), wrong)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_program_that_sleeps_gets_a_shorter_outage() {
-        for (sleep_ms, tries) in [(0, OUTAGE_TRIES_MAX), (100, 34), (2_000, USUAL_TRIES_MAX), (5_000, 7)] {
-            let mut outage = Outage::new(OUTAGE_TRIES_MAX, Duration::from_secs(10));
-            while outage.loses_charge(Duration::from_millis(sleep_ms) * outage.lost.into()) {}
-            assert_eq!((outage.lost, outage.is_cut_short), (tries, sleep_ms > 0));
-        }
     }
 }

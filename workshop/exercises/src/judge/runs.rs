@@ -1,5 +1,6 @@
 //! Starts copies of the program, and gives them the replies of an order.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::{Error, Judge};
@@ -16,7 +17,9 @@ impl Judge<'_> {
         who: Who,
     ) -> Result<(Order, Who, Option<Next>), Error> {
         let mut copy = self.replay(&order, who, None).await?;
-        match run_alone(&mut copy, &mut order).await {
+        let last = run_alone(&mut copy, &mut order).await;
+        self.controls_clock.fetch_or(copy.uses_our_clock(), Ordering::Relaxed);
+        match last {
             Ok(last) => Ok((order, who, last)),
             Err(problem) => Err(blame(&mut copy, &order, order.steps.len(), problem)),
         }
@@ -54,7 +57,10 @@ impl Judge<'_> {
 
     pub(super) async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
         let _permit = self.starting.acquire().await;
-        let mut copy = Running::start(self.program, order.world(), who).await.map_err(Error::Start)?;
+        let mut copy =
+            Running::start(self.program, order.world(), who, self.moments[who], self.skipped_turns)
+                .await
+                .map_err(Error::Start)?;
         self.progress.inc(1);
         copy.next().await.map_err(|problem| blame(&mut copy, order, 0, problem))?;
         Ok(copy)
@@ -80,7 +86,7 @@ impl Judge<'_> {
             exchange.await.map_err(|problem| blame(copy, order, done, problem))?;
         }
         for copy in copies {
-            if let Some(next @ (Next::Call(_) | Next::End)) = self.behaviour.next_in(order, copy.who) {
+            if let Some(next) = self.behaviour.next_in(order, copy.who) {
                 let result = copy.expect(next, &self.behaviour).await;
                 result.map_err(|problem| blame(copy, order, order.steps.len(), problem))?;
             }
@@ -94,16 +100,9 @@ impl Judge<'_> {
 async fn run_alone(copy: &mut Running, order: &mut Order) -> Result<Option<Next>, Problem> {
     let who = copy.who;
     while order.shop.wrong_now().is_none() {
-        let call = match copy.next().await {
-            Ok(Next::Call(call)) => call,
-            Ok(end) => {
-                order.end(who);
-                return Ok(Some(end));
-            }
-            Err(Problem::Silent) if order.is_polling(who) && !order.is_alone(who) => {
-                return Ok(Some(Next::Sleep));
-            }
-            Err(problem) => return Err(problem),
+        let Next::Call(call) = copy.next().await? else {
+            order.end(who);
+            return Ok(Some(Next::End));
         };
         let waits = order.repeats(who) >= REPEATS_MAX;
         if order.seen_by(who).count() >= CALLS_MAX || (waits && order.is_alone(who)) {

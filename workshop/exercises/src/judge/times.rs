@@ -1,4 +1,4 @@
-//! Recognises keys that differ only in the time at which they were made.
+//! Recognises the time in the keys of a program that reads the real clock.
 //!
 //! Two purchases can read the clock in the same millisecond, but the judge cannot make two processes do so. It looks
 //! for the current Unix time in their keys instead.
@@ -9,6 +9,19 @@ use std::time::Duration;
 const DISTANCE_SECONDS_MAX: u64 = 60;
 /// The most digits that a floating-point number has after the seconds. Further digits have another source.
 const FRACTION_DIGITS_MAX: usize = 7;
+
+/// The periods in seconds by which programs divide the time.
+const PERIODS: [u64; 14] = [1, 2, 3, 5, 10, 15, 20, 30, 60, 300, 600, 900, 1_800, 3_600];
+const DAY_SECONDS: u64 = 86_400;
+
+/// Returns whether a name has the present Unix time in seconds or a longer period, divided or rounded.
+pub(super) fn has_period(name: &str, now: Duration) -> bool {
+    let is_now = |number: u64| {
+        let is_near = |period| number.saturating_mul(period).abs_diff(now.as_secs()) <= 2 * DAY_SECONDS;
+        PERIODS.into_iter().chain([DAY_SECONDS]).any(is_near)
+    };
+    name.split(|letter: char| !letter.is_ascii_digit()).flat_map(str::parse).any(is_now)
+}
 
 /// Returns whether two keys would be equal if they were made at the same moment. `now` is the Unix time.
 pub(super) fn differ_only_in_time(first: &str, second: &str, now: Duration) -> bool {

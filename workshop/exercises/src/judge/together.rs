@@ -31,8 +31,12 @@ impl Judge<'_> {
         let mut copies = self.start_both(&order).await?;
         let (mut who, mut can_move) = (0, [true; 2]);
         while can_move.contains(&true) && order.shop.wrong_now().is_none() {
-            if BOTH.into_iter().any(|who| self.is_beyond_the_bounds(&order, who)) {
+            // Such a loop waits, and `waits.rs` finds out whether it gives up.
+            if BOTH.into_iter().any(|who| order.repeats(who) > REPEATS_MAX) {
                 return Ok(None);
+            }
+            if order.seen_by(who).count() > CALLS_MAX {
+                return Err(blame(&mut copies[who], &order, order.steps.len(), Problem::Endless));
             }
             let is_free = |who: Who| can_move[who] && !order.is_polling(who);
             let next;
@@ -48,9 +52,6 @@ impl Judge<'_> {
             match async { serve(&mut copies[who], next?, &mut order, pace).await }.await {
                 Ok(Served::Moved) => can_move = BOTH.map(|who| !order.has_ended(who)),
                 Ok(Served::Waits) => can_move[who] = false,
-                // A client with a short timeout, or a long sleep before a retry, is not a wrong outcome.
-                Err(Problem::Disconnected) => return Ok(None),
-                Err(Problem::Silent) if order.is_polling(who) => return Ok(None),
                 Err(problem) => return Err(blame(&mut copies[who], &order, order.steps.len(), problem)),
             }
             if can_move[other(who)] {
@@ -62,12 +63,6 @@ impl Judge<'_> {
         let Some(wrong) = order.shop.wrong_now().or(at_end) else { return Ok(None) };
         let found_by = if pace == Pace::InStep { FoundBy::InStep } else { FoundBy::Clock };
         Ok(Some(failure(order, wrong, copies, found_by).await))
-    }
-
-    fn is_beyond_the_bounds(&self, order: &Order, who: Who) -> bool {
-        order.repeats(who) > REPEATS_MAX
-            || order.seen_by(who).count() > CALLS_MAX
-            || self.behaviour.next_in(order, who) == Some(&Next::Sleep)
     }
 }
 

@@ -80,7 +80,7 @@ impl Tree {
     fn calls(&self) -> impl Iterator<Item = &Call> {
         self.next.values().filter_map(|next| match next {
             Next::Call(call) => Some(call),
-            Next::End | Next::Sleep => None,
+            Next::End => None,
         })
     }
 }

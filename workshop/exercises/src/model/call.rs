@@ -90,6 +90,4 @@ pub(crate) enum Next {
     Call(Call),
     /// It ends with status 0.
     End,
-    /// It polls, and its delay has grown beyond the timeout.
-    Sleep,
 }

@@ -8,7 +8,7 @@ use super::{BOTH, Faults, Who, other};
 
 /// Requests and replies that are lost in one order of the search. With two, a single retry is not enough.
 pub(crate) const LOSSES_MAX: u8 = 2;
-/// A copy that gets the same reply to the same call this often will not stop by itself.
+/// A copy that gets the same reply to the same call this often counts as waiting in the search.
 pub(crate) const REPEATS_MAX: usize = 25;
 /// Calls of one copy in one order.
 pub(crate) const CALLS_MAX: usize = 200;
@@ -105,7 +105,7 @@ impl Order {
         if loss == Loss::Reply {
             self.shop.execute(&mut self.locks, who, call);
         }
-        self.faults_used += 1;
+        self.faults_used = self.faults_used.saturating_add(1);
         self.count_repeats(who, call, Reply::Timeout);
         self.steps.push((who, Step::Lost(call.clone(), loss)));
     }

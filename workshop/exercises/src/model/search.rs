@@ -51,6 +51,8 @@ pub(crate) struct Findings {
     pub(crate) gives_up: bool,
     /// The first order in which a copy ends with a lock.
     pub(crate) kept_lock: Option<(Order, Wrong)>,
+    /// Orders after which a copy counts as waiting, although it might give up later.
+    pub(crate) waits: Vec<(Order, Who)>,
 }
 
 /// Why a search ended early.
@@ -73,6 +75,17 @@ pub(crate) fn search(start: Order, loops: Loops, behaviour: &mut Behaviour) -> F
     search.add(State { order: start, views, orders: 1 });
     let stop = search.run();
     Findings { stop, ..search.findings }
+}
+
+/// Adds an order in which a copy waits, unless the list has one in which it waits with the same call.
+pub(crate) fn add_wait(waits: &mut Vec<(Order, Who)>, order: Order, who: Who) {
+    let is_known = |(known, by): &(Order, Who)| {
+        let calls = known.seen_by(*by).last().zip(order.seen_by(who).last());
+        *by == who && calls.is_some_and(|(known, new)| known.0.is_like(new.0))
+    };
+    if !waits.iter().any(is_known) {
+        waits.push((order, who));
+    }
 }
 
 struct Search<'a> {
@@ -242,10 +255,10 @@ impl Search<'_> {
             }
             let repeats_a_call = match self.behaviour.next(who, state.views[who]) {
                 Some(Next::Call(call)) => state.order.seen_by(who).any(|(seen, _)| seen.is_like(call)),
-                Some(Next::Sleep) => return None,
                 Some(Next::End) | None => false,
             };
             if repeats_a_call && state.order.repeats(who) >= REPEATS_MAX {
+                add_wait(&mut self.findings.waits, state.order, who);
                 return None;
             }
             if !repeats_a_call || self.step(&mut state, who).is_none() {
@@ -280,7 +293,7 @@ impl Search<'_> {
     fn next_call(&self, state: &State, who: Who) -> Option<Call> {
         match self.behaviour.next(who, state.views[who])? {
             Next::Call(call) => Some(call.clone()),
-            Next::End | Next::Sleep => None,
+            Next::End => None,
         }
     }
 }

@@ -9,6 +9,7 @@ use std::str::FromStr;
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use axum::{Json, Router};
 use lock_core::LockNames;
 use serde_json::{Map, Value, json};
@@ -34,7 +35,14 @@ pub(crate) enum BadCall {
     Unexpected(String),
 }
 
-type Held = (Result<Call, Problem>, oneshot::Sender<Reply>);
+/// A request that waits for its reply.
+pub(super) struct Held {
+    pub(super) call: Result<Call, Problem>,
+    /// The sum of the program's sleeps, if it uses the judge's clock.
+    pub(super) slept_ms: Option<u64>,
+    /// Takes the reply, and the milliseconds that pass on that clock.
+    pub(super) reply_to: oneshot::Sender<(Reply, u64)>,
+}
 
 pub(super) struct Server {
     pub(super) url: String,
@@ -58,12 +66,14 @@ impl Server {
 async fn hold(
     State((goal, judge)): State<(Goal, mpsc::Sender<Held>)>,
     request: Request,
-) -> Result<(StatusCode, Json<Value>), StatusCode> {
+) -> Result<impl IntoResponse, StatusCode> {
     let line = format!("{} {}", request.method(), request.uri().path());
+    let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
     let call = read(goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
     let (reply_to, reply) = oneshot::channel();
-    judge.send((call, reply_to)).await.map_err(|_| StatusCode::GONE)?;
-    let (status, body) = match reply.await.map_err(|_| StatusCode::GONE)? {
+    judge.send(Held { call, slept_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
+    let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;
+    let (status, body) = match reply {
         Reply::Done => (StatusCode::OK, json!({"ok": true})),
         Reply::Stock { seats, version } => (StatusCode::OK, json!({"seats": seats, "version": version})),
         Reply::Granted { token } => (StatusCode::OK, json!({"token": token})),
@@ -75,7 +85,7 @@ async fn hold(
         Reply::Busy => (StatusCode::CONFLICT, json!({"error": "busy"})),
         Reply::Timeout => (StatusCode::GATEWAY_TIMEOUT, json!({"error": "timeout"})),
     };
-    Ok((status, Json(body)))
+    Ok((status, [("elapsed-ms", elapsed_ms.to_string())], Json(body)))
 }
 
 async fn read(goal: Goal, request: Request) -> Result<Call, BadCall> {

@@ -1,9 +1,11 @@
 //! Runs one copy of the learner's program, and holds each of its calls until the judge answers it.
 
+pub(crate) mod clock;
 pub(crate) mod http;
 pub(crate) mod orphans;
 pub(crate) mod process;
 mod renaming;
+mod turns;
 
 use std::ffi::OsString;
 use std::io;
@@ -14,14 +16,18 @@ use tokio::sync::oneshot;
 
 use crate::model::Who;
 use crate::model::behaviour::Behaviour;
-use crate::model::call::{Name, Next, Reply};
+use crate::model::call::{Call, Name, Next, Reply};
 use crate::model::world::World;
-use http::{BadCall, Server};
+use clock::Moment;
+use http::{BadCall, Held, Server};
 use process::Process;
 use renaming::Renaming;
+use turns::Turns;
 
 /// How long a copy that acts differently gets to send a second call, which would explain the difference.
 const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
+/// A week. A pause that doubles without a cap overflows its number some time after this.
+const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
 
 /// The learner's command.
 #[derive(Clone)]
@@ -34,12 +40,23 @@ pub(crate) struct Program {
     pub(crate) sources_stamp: u64,
 }
 
+impl Program {
+    /// Returns how long the judge follows one loop in real time.
+    pub(crate) fn patience(&self) -> Duration {
+        self.timeout * 3
+    }
+}
+
 /// What a copy did that makes a verdict impossible.
 pub(crate) enum Problem {
     Crashed(ExitStatus),
     Silent,
     Flood,
     Endless,
+    /// Its loop has used up [`Program::patience`].
+    Slow,
+    /// Its loop ends, but the judge cannot shorten it for the search.
+    LongLoop,
     /// It closed the connection before the reply.
     Disconnected,
     /// It sent a call before it had the reply to the one before.
@@ -64,21 +81,44 @@ pub(crate) struct Running {
     renaming: Renaming,
     /// What the copy has done since the last reply, with its own names.
     next: Option<Next>,
-    reply_to: Option<oneshot::Sender<Reply>>,
+    reply_to: Option<oneshot::Sender<(Reply, u64)>>,
+    moment: Moment,
+    turns: Turns,
+    slept_ms: Option<u64>,
+    /// The keys and lock names that may contain a time of the real clock.
+    pub(crate) timed_names: Vec<Name>,
 }
 
 impl Running {
-    pub(crate) async fn start(program: &Program, world: World, who: Who) -> io::Result<Self> {
+    pub(crate) async fn start(
+        program: &Program,
+        world: World,
+        who: Who,
+        moment: Moment,
+        skipped_turns: usize,
+    ) -> io::Result<Self> {
         let server = Server::start(world.goal).await?;
         let variables = [
             ("SHOP_URL", server.url.as_str()),
             ("BUYER", ["ana", "ben"][world.buyer(who)]),
             ("PURCHASE", ["purchase-1", "purchase-2"][world.purchase(who)]),
             ("EVENTS", &world.cart(who).join(" ")),
+            ("SHOP_CLOCK_MS", &moment.unix_ms().to_string()),
         ];
         let process = Process::start(program, &variables)?;
-        let renaming = Renaming::default();
-        Ok(Self { who, process, server, timeout: program.timeout, renaming, next: None, reply_to: None })
+        Ok(Self {
+            who,
+            process,
+            server,
+            timeout: program.timeout,
+            renaming: Renaming::default(),
+            next: None,
+            reply_to: None,
+            moment,
+            turns: Turns::skipping(skipped_turns),
+            slept_ms: None,
+            timed_names: Vec::new(),
+        })
     }
 
     /// Waits for the next call or the end. Returns the same until the call is answered.
@@ -108,16 +148,46 @@ impl Running {
     }
 
     pub(crate) fn answer(&mut self, reply: Reply) -> Result<(), Problem> {
-        self.next = None;
-        let reply_to = self.reply_to.take().expect("only a call is answered");
+        let (Some(Next::Call(call)), Some(reply_to)) = (self.next.take(), self.reply_to.take()) else {
+            unreachable!("only a call is answered")
+        };
         let has_second_call = !self.server.calls.is_empty();
-        reply_to.send(reply).map_err(|_| Problem::Disconnected)?;
+        reply_to.send((reply, self.turns.add(call, reply))).map_err(|_| Problem::Disconnected)?;
         if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
     }
 
-    /// Returns the names of earlier runs for which this run has chosen others.
+    /// Repeats the latest turn of a loop up to `turns` times. Returns after how many it ended, or `None` if it did not.
+    pub(crate) async fn keep_waiting(&mut self, turns: usize) -> Result<Option<usize>, Problem> {
+        if !self.turns.skip(turns) {
+            return Err(Problem::Endless);
+        }
+        match self.receive().await {
+            Err(Problem::Crashed(_)) if self.may_overflow() => Ok(None),
+            Ok(_) | Err(Problem::LongLoop | Problem::Crashed(_)) => {
+                Ok(Some(self.turns.skipped()).filter(|&skipped| skipped < turns))
+            }
+            Err(problem) => Err(problem),
+        }
+    }
+
+    pub(crate) fn uses_our_clock(&self) -> bool {
+        self.slept_ms.is_some()
+    }
+
+    /// Returns whether the copy has slept for so long that a crash says nothing about its real use.
+    pub(crate) fn may_overflow(&self) -> bool {
+        self.slept_ms.is_some_and(|slept_ms| slept_ms > OVERFLOW_SLEPT_MS)
+    }
+
+    pub(crate) fn has_skipped_turns(&self) -> bool {
+        self.turns.skipped() > 0
+    }
+
+    /// Returns the names of earlier runs for which this run has chosen others, and those that the judge has changed.
     pub(crate) fn random_names(&self) -> impl Iterator<Item = Name> {
-        self.renaming.changed()
+        self.renaming
+            .changed()
+            .chain(self.timed_names.iter().flat_map(|name| [name.clone(), clock::later(name)]))
     }
 
     pub(crate) fn output(&mut self) -> String {
@@ -125,18 +195,41 @@ impl Running {
     }
 
     async fn receive(&mut self) -> Result<Next, Problem> {
+        loop {
+            let next = self.receive_one().await?;
+            match self.turns.reply_to(&next)? {
+                Some(reply) => self.answer(reply)?,
+                None => return Ok(next),
+            }
+        }
+    }
+
+    async fn receive_one(&mut self) -> Result<Next, Problem> {
         if let Some(next) = &self.next {
             return Ok(next.clone());
         }
         let next = tokio::select! {
             biased;
-            Some((call, reply_to)) = self.server.calls.recv() => {
-                self.reply_to = Some(reply_to);
-                Next::Call(call?)
+            Some(Held { call, slept_ms, reply_to }) = self.server.calls.recv() => {
+                (self.reply_to, self.slept_ms) = (Some(reply_to), slept_ms);
+                Next::Call(self.at_its_moment(call?))
             }
             ended = self.process.wait() => ended.map(|()| Next::End)?,
             () = tokio::time::sleep(self.timeout) => return Err(Problem::Silent),
         };
         Ok(self.next.insert(next).clone())
+    }
+
+    /// Gives a later copy that reads the real clock other names wherever they may contain a time.
+    fn at_its_moment(&mut self, mut call: Call) -> Call {
+        for name in call.names_mut() {
+            let is_timed =
+                self.moment == Moment::Later && !self.uses_our_clock() && clock::may_contain_time(name);
+            // A program in Rust can begin to use our clock between `lock` and `unlock`.
+            if is_timed || self.timed_names.contains(name) {
+                self.timed_names.push(std::mem::replace(name, clock::later(name)));
+            }
+        }
+        call
     }
 }

@@ -148,11 +148,11 @@ fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
 }
 
 #[test]
-fn a_delay_that_grows_while_the_lock_is_busy_is_no_hang() {
+fn a_sleep_that_the_judge_cannot_wait_for_makes_the_verdict_unknown() {
     let Some(folder) = Folder::with_curl() else { return };
     let script = r#"
         for delay in 0 0 600; do curl -f "$SHOP_URL/lock" -d name=$PURCHASE -d wait=false && break; sleep $delay; done
         curl "$SHOP_URL/payment" -X POST | grep false || curl "$SHOP_URL/charge" -X POST
         curl "$SHOP_URL/unlock" -d name=$PURCHASE"#;
-    folder.sh("5 --timeout 5s", script).shows(0, "solved");
+    folder.sh("5 --timeout 5s", script).shows(4, "unknown: ").shows(4, "shorten its sleeps");
 }

@@ -1,4 +1,4 @@
-//! A program that cannot be judged gets one message and status 3, and leaves no process behind.
+//! A program that cannot be judged gets one message and status 3 or 4, and leaves no process behind.
 
 use crate::support::Folder;
 
@@ -18,13 +18,13 @@ fn a_crash_shows_the_end_of_the_output() {
 
 #[test]
 fn a_program_that_hangs_is_ended() {
-    Folder::new().run("1 --timeout 100ms -- sleep 600").shows(3, "hangs: no call and no end for 100ms");
+    Folder::new().run("1 --timeout 100ms -- sleep 600").shows(4, "hangs: no call and no end for 100ms");
 }
 
 #[test]
 fn a_flood_of_output_is_ended() {
     for script in ["yes", "yes | tr -d '\n' >&2"] {
-        assert!(Folder::new().sh("1", script).shows(3, "printed more than 1 MiB").err.len() < 3_000);
+        assert!(Folder::new().sh("1", script).shows(4, "printed more than 1 MiB").err.len() < 3_000);
     }
 }
 
@@ -33,9 +33,9 @@ fn endless_retries_are_ended() {
     let Some(folder) = Folder::with_python() else { return };
     folder
         .run("3 -- python3 attempts.py retries_with_the_old_token")
-        .shows(3, "retries for ever")
-        .shows(3, "| once more");
-    folder.run("1 -- python3 attempts.py takes_new_locks").shows(3, "retries for ever");
+        .shows(4, "retries for ever")
+        .shows(4, "| once more");
+    folder.run("1 -- python3 attempts.py takes_new_locks").shows(4, "retries for ever");
 }
 
 #[test]

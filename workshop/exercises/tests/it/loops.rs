@@ -46,8 +46,9 @@ fn the_verdict_says_whether_all_orders_of_a_loop_were_tried() {
 
 #[thorough::only]
 #[test]
-fn a_right_program_whose_loop_has_too_many_orders_passes_and_is_told_so() {
+fn a_loop_with_too_many_orders_makes_the_verdict_unknown() {
     let Some(folder) = Folder::with_python() else { return };
-    let run = folder.run("5 -- python3 attempts.py takes_the_lock_often 8");
-    assert!(run.shows(0, NOT_ALL_TRIED).out.replace('\n', " ").contains("over 500 further runs"), "{run:?}");
+    folder
+        .run("5 -- python3 attempts.py takes_the_lock_often 8")
+        .shows(4, "unknown: the program has too many orders");
 }

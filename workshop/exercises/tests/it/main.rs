@@ -5,6 +5,7 @@
 mod attempts;
 mod bad_programs;
 mod causes;
+mod clocks;
 mod commands;
 mod javascript;
 mod loops;

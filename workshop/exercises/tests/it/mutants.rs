@@ -48,7 +48,7 @@ fn is_expected(kind: &str, run: &Run) -> bool {
         ["ended with status", "retries for ever", "cannot be \""].iter().any(|it| run.err.contains(it));
     match kind {
         "right" => run.status == 0,
-        "wrong" | "subtle" | "broken" => run.status == 1 || (run.status == 3 && is_broken),
+        "wrong" | "subtle" | "broken" => run.status == 1 || ([3, 4].contains(&run.status) && is_broken),
         _ => false,
     }
 }

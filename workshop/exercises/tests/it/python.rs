@@ -20,7 +20,7 @@ with used, used:
 ";
 
 fn old_helper(own: &str, foreign: &str) -> String {
-    let lines = include_str!("../../src/cli/old_helper.txt").split_inclusive('\n');
+    let lines = include_str!("old_helper.txt").split_inclusive('\n');
     lines.filter(|line| !line.contains(foreign)).collect::<String>().replace(own, "#")
 }
 

@@ -64,7 +64,7 @@ fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
 }
 
 /// Returns the variables with which cargo finds the compiler, and does not find the user's settings.
-fn for_cargo(folder: &Folder) -> Vec<(&'static str, std::ffi::OsString)> {
+pub(crate) fn for_cargo(folder: &Folder) -> Vec<(&'static str, std::ffi::OsString)> {
     let mut variables = testkit::inherited(&["HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN"]);
     variables.push(("CARGO_HOME", folder.path(".cargo-home").into()));
     variables

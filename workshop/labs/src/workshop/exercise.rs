@@ -59,7 +59,7 @@ pub(super) async fn show(
                 help = Help::default();
             }
             Judgement::NotYet(_) => step.untick()?,
-            Judgement::Unknown(_) => {} // without a verdict, the tick stays as it is
+            Judgement::Unknown(_) | Judgement::Undecided(_) => {} // without a verdict, the tick stays as it is
         }
         let judged = Judged { step: &step, task: &task, language, judgement: &judgement };
         tokio::select! {
@@ -169,7 +169,7 @@ fn verdict(judgement: &Judgement) -> String {
     let (text, colour) = match judgement {
         Judgement::Solved(text) => (text, Color::Green),
         Judgement::NotYet(text) => (text, Color::Red),
-        Judgement::Unknown(text) => (text, Color::Yellow),
+        Judgement::Unknown(text) | Judgement::Undecided(text) => (text, Color::Yellow),
     };
     // Tables and the program's own output have two spaces in a row. They must keep their lines.
     let wrap = |line: &str| if line.contains("  ") { layout::fit(line) } else { paragraph(line) };
@@ -189,6 +189,7 @@ fn standing(step: &Step<'_>, task: &Task, language: Language, judgement: &Judgem
         Judgement::Solved(_) => return step.done(),
         Judgement::NotYet(_) => style(tr!(lang, "✗ Not solved.", "✗ Sin resolver.")).red(),
         Judgement::Unknown(_) => style(tr!(lang, "? Could not run.", "? No se pudo ejecutar.")).yellow(),
+        Judgement::Undecided(_) => style(tr!(lang, "? Unknown.", "? Desconocido.")).yellow(),
     };
     let mut text = format!("{} {}", state.bold(), advice(step, task, language));
     if step.progress.done.contains(&step.part) {
@@ -230,7 +231,7 @@ fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
 fn own_keys(judgement: &Judgement, hints_given: usize, lang: Lang) -> String {
     match judgement {
         Judgement::Solved(_) => tr!(lang, "Enter continue · ! our solution", "Enter continuar · ! solución"),
-        Judgement::Unknown(_) => {
+        Judgement::Unknown(_) | Judgement::Undecided(_) => {
             tr!(lang, "Enter try again · h hint · s skip", "Enter repetir · p pista · s saltar")
         }
         Judgement::NotYet(_) if hints_given < HINTS => tr!(lang, "h hint · s skip", "p pista · s saltar"),

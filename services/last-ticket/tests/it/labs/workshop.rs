@@ -168,6 +168,9 @@ async fn the_last_lines_say_where_the_learner_stands() {
         let screen = learner.sees(standing).await;
         assert!(screen.lines().nth_back(1).unwrap().starts_with(standing), "{screen}");
     }
+    save(folder, "01-race.py", "import shop\nwhile True: shop.read()");
+    assert!(!learner.sees("? Unknown.").await.contains("earlier solution"));
+    assert!(!read(folder, PROGRESS).contains("done:"));
     fs::remove_file(folder.join("01-race.py")).unwrap();
     learner.sees("01-race.py is missing. Press Enter").await;
     // The key for the hint arrives while the judge runs.

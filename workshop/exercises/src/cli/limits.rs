@@ -1,0 +1,70 @@
+//! Says which limit the judge has reached, and what the learner can do to get a verdict.
+
+use humantime::format_duration;
+
+use super::Language;
+use crate::judge::{LOOP_RUNS_MAX, RUNS_MAX};
+use crate::lang::{Lang, tr};
+use crate::model::call::Name;
+use crate::model::order::REPEATS_MAX;
+use crate::model::search::STATES_MAX;
+use crate::program::Program;
+
+pub(super) fn silent(program: &Program, lang: Lang) -> String {
+    let (time, advice) = (format_duration(program.timeout), clock_advice(lang));
+    tr!(
+        lang,
+        "hangs: no call and no end for {time}.\nIf it sleeps or is just slow, shorten its sleeps or raise --timeout.\n{advice}",
+        "está colgado: no llamó ni terminó en {time}.\nSi duerme o es lento, acorta sus esperas o aumenta --timeout.\n{advice}"
+    )
+}
+
+pub(super) fn slow(program: &Program, lang: Lang) -> String {
+    let (time, advice) = (format_duration(program.patience()), clock_advice(lang));
+    tr!(
+        lang,
+        "was still retrying after {time}, so the judge has not seen how it ends.\nShorten its sleeps or raise --timeout.\n{advice}",
+        "seguía reintentando tras {time}, así que el juez no vio cómo termina.\nAcorta sus esperas o aumenta --timeout.\n{advice}"
+    )
+}
+
+pub(super) fn long_loop(lang: Lang) -> String {
+    tr!(
+        lang,
+        "has a long loop that the judge cannot follow to its end.\nGive up after fewer than {REPEATS_MAX} tries.",
+        "tiene un bucle largo que el juez no puede seguir hasta el final.\nTermina tras menos de {REPEATS_MAX} intentos."
+    )
+}
+
+pub(super) fn too_many_orders(lang: Lang) -> String {
+    tr!(
+        lang,
+        "the program has too many orders.\nThe limit is {RUNS_MAX} runs or {STATES_MAX} states for a case, and {LOOP_RUNS_MAX} further runs for loops.\nMake fewer calls, or fewer attempts.",
+        "el programa tiene demasiados órdenes.\nEl límite es de {RUNS_MAX} ejecuciones o {STATES_MAX} estados por caso, y {LOOP_RUNS_MAX} ejecuciones más para los bucles.\nHaz menos llamadas o menos intentos."
+    )
+}
+
+pub(super) fn unclear_name(name: &Name, lang: Lang) -> String {
+    let name = name.as_str().escape_debug().to_string();
+    tr!(
+        lang,
+        "the digits in \"{name:.80}\" may come from the clock.\nIf so, this key or lock name can change between two requests, and then protects nothing.\nThe judge does not control this program's clock. Use the id of the purchase or the name of the event as it is.",
+        "las cifras de \"{name:.80}\" pueden venir del reloj.\nEn ese caso, esta clave o nombre de bloqueo puede cambiar entre dos peticiones, y entonces no protege nada.\nEl juez no controla el reloj de este programa. Usa tal cual el identificador de la compra o el nombre del evento."
+    )
+}
+
+/// Says how a program gets the judge's clock.
+pub(super) fn clock_advice(lang: Lang) -> String {
+    if Language::of_this_folder() == Language::Rust {
+        return tr!(
+            lang,
+            "With `use shop::std;` below `mod shop;`, the judge controls the clock, and sleeps take no time.",
+            "Con `use shop::std;` debajo de `mod shop;`, el juez controla el reloj y las esperas no tardan nada."
+        );
+    }
+    tr!(
+        lang,
+        "With an unchanged shop.py or shop.mjs, the judge controls the clock, and `time.sleep` and `setTimeout` take no time.",
+        "Con un shop.py o shop.mjs sin cambios, el juez controla el reloj, y `time.sleep` y `setTimeout` no tardan nada."
+    )
+}

@@ -1,0 +1,89 @@
+//! Looks for keys and lock names that are made from the clock, by running copies at a later time.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures::future;
+
+use super::runs::next_second;
+use super::times::has_period;
+use super::together::Pace;
+use super::{Error, Failure, Judge, REPEATED_ORDERS, Tried, Verdict};
+use crate::model::call::{Call, Name};
+use crate::model::world::World;
+use crate::model::{BOTH, Faults};
+use crate::program::clock;
+
+/// The delay of each reply in repeated orders. A program that does not wait for replies sends its next call in this time.
+const REPLY_DELAY: Duration = Duration::from_millis(40);
+
+/// What has become of the keys and lock names in later runs.
+#[derive(Default)]
+pub(super) struct Names {
+    /// Earlier names, for which the later runs have others.
+    pub(super) changed: Vec<Name>,
+    /// Those that have a time of the real clock.
+    with_time: Vec<Name>,
+    /// Those that only the judge has changed. Their digits may be a constant, or a date.
+    unclear: Vec<Name>,
+}
+
+impl Judge<'_> {
+    /// Plays orders of each world again, slowly.
+    pub(super) async fn repeat(&self, tried: &[Tried]) -> Result<Names, Error> {
+        let per_world = REPEATED_ORDERS.div_ceil(tried.len());
+        let orders = tried.iter().flat_map(|tried| tried.samples.iter().cycle().take(per_world));
+        let runs = orders.flat_map(|order| BOTH.map(|who| self.replay(order, who, Some(REPLY_DELAY))));
+        let mut names = Names::default();
+        for copy in future::join_all(runs).await {
+            let copy = copy?;
+            names.changed.extend(copy.random_names());
+            for name in copy.timed_names {
+                if has_period(name.as_str(), UNIX_EPOCH.elapsed().unwrap_or_default()) {
+                    names.with_time.push(name);
+                } else if self.behaviour.has_call(|call| call.names().contains(&name)) {
+                    names.unclear.push(name);
+                }
+            }
+        }
+        Ok(names)
+    }
+
+    /// Runs two purchases in the same second of the real clock. Where replies can be lost, the second purchase then retries
+    /// in the next second. A key from the clock is equal where it must differ, or differs where it must be equal.
+    ///
+    /// On the judge's clock, the search and the outage show this.
+    pub(super) async fn pay_twice_in_one_second(&self) -> Result<Option<Failure>, Error> {
+        if self.controls_clock() {
+            return Ok(None);
+        }
+        // A name from the clock looks stable in quick runs. From here on, it is another one.
+        next_second().await;
+        let goal = self.exercise.goal;
+        if !goal.is_payment()
+            || !self.behaviour.has_call(|call| matches!(call, Call::Charge { key: Some(_) }))
+        {
+            return Ok(None);
+        }
+        self.run_together(World::two_purchases(goal), Pace::RealTime).await
+    }
+
+    /// Returns a name on which the verdict depends, and of which the judge does not know how the real clock changes it.
+    pub(super) fn doubtful<'a>(&self, verdict: &Verdict, names: &'a Names) -> Option<&'a Name> {
+        match &verdict.failure {
+            Some(failure) => {
+                let calls = failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
+                let used: Vec<_> = calls.flat_map(Call::names).collect();
+                names.unclear.iter().find(|name| used.contains(&&clock::later(name)))
+            }
+            // The key could change between two tries, in an outage that is longer than the judge can wait.
+            None if self.exercise.faults == Faults::Losses => {
+                let is_key = |name: &&Name| {
+                    let charge = Call::Charge { key: Some(Name::clone(name)) };
+                    self.behaviour.has_call(|call| *call == charge)
+                };
+                names.with_time.first().or_else(|| names.unclear.iter().find(is_key))
+            }
+            None => None,
+        }
+    }
+}

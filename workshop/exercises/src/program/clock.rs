@@ -1,0 +1,52 @@
+//! The clock that the judge gives to a copy.
+//!
+//! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and each
+//! reply moves it forward by its header `Elapsed-Ms`. A sleep returns at once and does not move it, so a random pause
+//! cannot change the turn in which a loop reaches its deadline. A helper that does this sends `Slept-Ms`, the sum of the
+//! sleeps, with each call.
+//!
+//! Other programs read the real clock. The judge cannot move that, so it changes the names that may contain a time.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use crate::model::call::Name;
+
+const START_MS: u64 = 2_000_000_000_000;
+/// 400 days, 1 hour, 1 minute and 11.111 seconds: each part of a date is another one, in each time zone.
+const LATER_MS: u64 = 400 * 86_400_000 + 3_671_111;
+/// The last doubling of the time that a repeated call takes. It then takes 12 days.
+pub(super) const DOUBLINGS_MAX: usize = 30;
+/// `purchase-1-v2` has two digits. A time of day or a year has four.
+const PLAIN_DIGITS_MAX: usize = 3;
+
+/// When a copy starts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Moment {
+    First,
+    Later,
+}
+
+impl Moment {
+    pub(super) fn unix_ms(self) -> u64 {
+        if self == Self::First { START_MS } else { START_MS + LATER_MS }
+    }
+}
+
+/// Returns how long a call takes that the copy has made so often before, with the same reply.
+///
+/// The time doubles, so a loop reaches a deadline of a second in 10 turns, and one of an hour in 22.
+pub(super) fn elapsed_ms(earlier: usize) -> u64 {
+    1 << earlier.min(DOUBLINGS_MAX)
+}
+
+/// Returns whether a name has enough digits to contain a time, or the hash of one.
+pub(crate) fn may_contain_time(name: &Name) -> bool {
+    name.as_str().bytes().filter(u8::is_ascii_digit).count() > PLAIN_DIGITS_MAX
+}
+
+/// Returns a name that stands for this one at a later time.
+pub(crate) fn later(name: &Name) -> Name {
+    let mut hasher = DefaultHasher::new();
+    name.hash(&mut hasher);
+    Name::parse(&format!("later-{}", hasher.finish())).expect("the name is short")
+}

@@ -1,0 +1,79 @@
+//! Remembers the calls of one run, and answers turns of a long loop without the search.
+//!
+//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, the judge answers 80 of its middle
+//! turns here, each like the turn before. The search then sees a loop of 20 turns, and tries what comes after it.
+
+use super::Problem;
+use super::clock::{DOUBLINGS_MAX, elapsed_ms};
+use crate::model::call::{Call, Next, Reply};
+use crate::model::order::REPEATS_MAX;
+use crate::model::search::INTERRUPTED_TURNS_MAX;
+
+/// The turn after which turns are skipped. The search does not interrupt a loop so late.
+const SKIP_AFTER: usize = INTERRUPTED_TURNS_MAX + 2;
+const _: () = assert!(SKIP_AFTER < REPEATS_MAX && SKIP_AFTER < DOUBLINGS_MAX);
+
+#[derive(Default)]
+pub(super) struct Turns {
+    history: Vec<(Call, Reply)>,
+    /// How many turns of each long loop are skipped.
+    per_loop: usize,
+    /// The turn that is being repeated.
+    turn: Vec<(Call, Reply)>,
+    calls_done: usize,
+    calls_max: usize,
+}
+
+impl Turns {
+    pub(super) fn skipping(per_loop: usize) -> Self {
+        Self { per_loop, ..Self::default() }
+    }
+
+    /// Adds a call with its reply, and returns the milliseconds that it takes on the judge's clock.
+    pub(super) fn add(&mut self, call: Call, reply: Reply) -> u64 {
+        let earlier = self.history.iter().filter(|seen| is_like(seen, &call, reply));
+        let earlier = earlier.take(DOUBLINGS_MAX).count();
+        self.history.push((call, reply));
+        if earlier + 1 == SKIP_AFTER && self.calls_done == self.calls_max {
+            self.skip(self.per_loop);
+        }
+        elapsed_ms(earlier)
+    }
+
+    /// Begins to repeat the latest turn so often. Returns `false` if it has no turn that leaves the shop as it is.
+    pub(super) fn skip(&mut self, turns: usize) -> bool {
+        let Some(((call, reply), before)) = self.history.split_last() else { return false };
+        let Some(start) = before.iter().rposition(|seen| is_like(seen, call, *reply)) else { return false };
+        self.turn = self.history[start + 1..].to_vec();
+        let has_effect =
+            |step: &_| matches!(step, (Call::Write { .. } | Call::Charge { key: None }, Reply::Done));
+        let is_idle = !self.turn.iter().any(has_effect);
+        (self.calls_done, self.calls_max) = (0, if is_idle { turns * self.turn.len() } else { 0 });
+        is_idle
+    }
+
+    /// Returns the reply to a call that is skipped, or `None` if the search must see what the copy does next.
+    pub(super) fn reply_to(&mut self, next: &Next) -> Result<Option<Reply>, Problem> {
+        if self.calls_done == self.calls_max {
+            return Ok(None);
+        }
+        let place = self.calls_done % self.turn.len();
+        let (expected, reply) = &self.turn[place];
+        if matches!(next, Next::Call(call) if call.is_like(expected)) {
+            self.calls_done += 1;
+            return Ok(Some(*reply));
+        }
+        self.calls_max = self.calls_done;
+        // After a part of a turn, the copy may believe in a lock that the shop has not granted.
+        if place == 0 { Ok(None) } else { Err(Problem::LongLoop) }
+    }
+
+    /// Returns the whole turns that were skipped since the latest [`Self::skip`].
+    pub(super) fn skipped(&self) -> usize {
+        self.calls_done / self.turn.len().max(1)
+    }
+}
+
+fn is_like(seen: &(Call, Reply), call: &Call, reply: Reply) -> bool {
+    seen.0.is_like(call) && seen.1.is_like(reply)
+}

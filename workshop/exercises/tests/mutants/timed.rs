@@ -1,0 +1,70 @@
+//! The programs of timed.py, in Rust.
+mod shop;
+use shop::std;
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+fn retry(attempt: impl Fn() -> bool, backoff: &[&str]) -> bool {
+    let [pause, limit, amount] = *backoff else { panic!("{backoff:?}") };
+    let amount: u64 = amount.parse().unwrap();
+    let (start, deadline) = (Instant::now(), SystemTime::now() + Duration::from_secs(amount));
+    let (mut tries, mut delay) = (0, Duration::from_millis(100));
+    while !attempt() {
+        tries += 1;
+        match limit {
+            "tries" if tries == amount => return false,
+            "monotonic" if start.elapsed().as_secs() > amount => return false,
+            "wall" if SystemTime::now() > deadline => return false,
+            _ => {}
+        }
+        std::thread::sleep(match pause {
+            "fixed" => Duration::from_secs(2),
+            "jitter" => delay / 255 * u32::from(RandomState::new().hash_one(0) as u8),
+            _ => delay,
+        });
+        delay = match pause {
+            // Without a limit, this overflows.
+            "growing" if limit == "never" => delay * 2,
+            "growing" | "jitter" => delay.saturating_mul(2),
+            _ => (delay * 2).min(Duration::from_secs(30)),
+        };
+    }
+    true
+}
+
+fn main() {
+    let arguments: Vec<_> = std::env::args().skip(1).collect();
+    let purchase = shop::purchase();
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["charges", then, ref backoff @ ..] => {
+            shop::lock(&purchase);
+            let answered = retry(|| shop::charge(Some(&purchase)), backoff)
+                || (then == "charges" && shop::charge(Some("another key")));
+            if answered || then == "continues" {
+                shop::record_payment();
+            }
+            shop::unlock(&purchase);
+        }
+        ["waits", then, ref backoff @ ..] => {
+            if retry(|| shop::try_lock(&purchase).is_some(), backoff) || then == "continues" {
+                if !shop::is_paid() {
+                    shop::charge(None);
+                    shop::record_payment();
+                }
+                shop::unlock(&purchase);
+            }
+        }
+        ["stamps", form, seconds] => {
+            let key = || {
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+                let period = now / seconds.parse::<u64>().unwrap();
+                let stamp = if form == "hash" { period * 48271 % 2147483647 + 10u64.pow(12) } else { period };
+                format!("{purchase}-{stamp}")
+            };
+            while !shop::charge(Some(&key())) {}
+            shop::record_payment();
+        }
+        _ => panic!("{arguments:?}"),
+    }
+}
