@@ -3,7 +3,7 @@
 use humantime::format_duration;
 
 use super::Language;
-use crate::judge::{LOOP_RUNS_MAX, RUNS_MAX};
+use crate::judge::RUNS_MAX;
 use crate::lang::{Lang, tr};
 use crate::model::call::Name;
 use crate::model::order::REPEATS_MAX;
@@ -39,8 +39,8 @@ pub(super) fn long_loop(lang: Lang) -> String {
 pub(super) fn too_many_orders(lang: Lang) -> String {
     tr!(
         lang,
-        "the program has too many orders.\nThe limit is {RUNS_MAX} runs or {STATES_MAX} states for a case, and {LOOP_RUNS_MAX} further runs for loops.\nMake fewer calls, or fewer attempts.",
-        "el programa tiene demasiados órdenes.\nEl límite es de {RUNS_MAX} ejecuciones o {STATES_MAX} estados por caso, y {LOOP_RUNS_MAX} ejecuciones más para los bucles.\nHaz menos llamadas o menos intentos."
+        "the program has too many orders.\nThe limit is {RUNS_MAX} runs or {STATES_MAX} states.\nMake fewer calls, or fewer attempts.",
+        "el programa tiene demasiados órdenes.\nEl límite es de {RUNS_MAX} ejecuciones o {STATES_MAX} estados.\nHaz menos llamadas o menos intentos."
     )
 }
 

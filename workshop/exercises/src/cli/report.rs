@@ -124,7 +124,7 @@ impl Report<'_> {
             FoundBy::Search(Loops::Whole) => {
                 tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
             }
-            FoundBy::Search(Loops::Interrupted) => {
+            FoundBy::Search(Loops::Interrupted(_)) => {
                 tr!(lang, "An order that shows it", "Un orden que lo muestra")
             }
             FoundBy::InStep => {
@@ -257,9 +257,9 @@ impl Report<'_> {
         }
         paragraph(&tr!(
             lang,
-            "{text} A repeated call is reordered only the first times. A loop that still waits after \
+            "{text} A repeated call is reordered only the first and last times. A loop that still waits after \
              {tries_max} turns counts as one that never gives up.",
-            "{text} Una llamada repetida solo se reordena las primeras veces. Si un bucle sigue esperando tras \
+            "{text} Una llamada repetida solo se reordena las primeras y las últimas veces. Si un bucle sigue esperando tras \
              {tries_max} vueltas, se considera que nunca se rinde."
         ))
     }

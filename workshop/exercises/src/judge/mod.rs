@@ -4,7 +4,7 @@
 //! on which process is faster.
 //!
 //! Loops multiply the orders, so the cheap ones come first: loops that are not interrupted, then both copies in step,
-//! and then all other orders, as far as [`LOOP_RUNS_MAX`] allows.
+//! then loops that are interrupted in their first and last turns, and in others as far as [`LOOP_RUNS_MAX`] allows.
 //!
 //! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more runs test
 //! this: they look for keys and names from the clock, for random decisions, and for two calls at once. Where
@@ -30,7 +30,7 @@ use crate::catalogue::Exercise;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next};
 use crate::model::order::{Order, Step};
-use crate::model::search::{Findings, Loops, Stop, add_wait, search};
+use crate::model::search::{FIRST_TURNS, Findings, INTERRUPTED_TURNS_MAX, Loops, Stop, add_wait, search};
 use crate::model::shop::Wrong;
 use crate::model::world::World;
 use crate::model::{Faults, Who};
@@ -39,10 +39,10 @@ use crate::program::{Problem, Program, Running};
 use runs::blame;
 use together::Pace;
 
-/// Runs of the program for the search in one world.
+/// Runs of the program for the search in one world, and for the first and last turns of loops in all worlds.
 pub(crate) const RUNS_MAX: usize = 2_000;
-/// Further runs, in all worlds together, for the orders in which a loop is interrupted.
-pub(crate) const LOOP_RUNS_MAX: usize = 500;
+/// After so many runs for loops, their other turns are left out.
+const LOOP_RUNS_MAX: usize = 500;
 /// The tries of an outage or of a wait. A loop that outlasts them counts as one that never gives up.
 const TRIES_MAX: usize = 1_000;
 /// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of five.
@@ -74,7 +74,7 @@ pub(crate) struct Tried {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Coverage {
     AllOrders,
-    /// The later turns of a loop were not interrupted.
+    /// The middle turns of a loop were not interrupted.
     FirstTurns,
 }
 
@@ -230,17 +230,23 @@ impl<'a> Judge<'a> {
 
     /// Searches again in each world in which orders of a loop were left out.
     async fn interrupt_loops(&mut self, tried: &mut [Tried]) -> Result<Option<Failure>, Error> {
-        let mut runs_left = LOOP_RUNS_MAX;
-        for tried in tried.iter_mut().filter(|tried| tried.coverage != Coverage::AllOrders) {
-            let findings = self.explore(tried.world, Loops::Interrupted, &mut runs_left).await?;
-            tried.orders = tried.orders.max(findings.orders);
-            tried.gives_up |= findings.gives_up;
-            tried.kept_lock = tried.kept_lock.take().or(findings.kept_lock);
-            tried.coverage = match findings.stop {
-                Some(stop) => return self.show(stop, Loops::Interrupted).await.map(Some),
-                None if findings.has_repeats => Coverage::FirstTurns,
-                None => Coverage::AllOrders,
-            };
+        let mut runs = 0;
+        for (first_turns, runs_max) in [(FIRST_TURNS, RUNS_MAX), (INTERRUPTED_TURNS_MAX, LOOP_RUNS_MAX)] {
+            let (loops, mut runs_left) = (Loops::Interrupted(first_turns), runs_max.saturating_sub(runs));
+            for tried in tried.iter_mut().filter(|tried| tried.coverage != Coverage::AllOrders) {
+                let findings = self.explore(tried.world, loops, &mut runs_left).await?;
+                tried.orders = tried.orders.max(findings.orders);
+                tried.gives_up |= findings.gives_up;
+                tried.kept_lock = tried.kept_lock.take().or(findings.kept_lock);
+                tried.coverage = match findings.stop {
+                    // The verdict promises only the first pass.
+                    Some(Stop::TooLarge) if first_turns > FIRST_TURNS => Coverage::FirstTurns,
+                    Some(stop) => return self.show(stop, loops).await.map(Some),
+                    None if findings.has_repeats => Coverage::FirstTurns,
+                    None => Coverage::AllOrders,
+                };
+            }
+            runs = runs_max - runs_left;
         }
         Ok(None)
     }
@@ -269,7 +275,7 @@ impl<'a> Judge<'a> {
         loop {
             let mut findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
             // Among interrupted loops, the search for a shorter failure could use up the runs.
-            if findings.questions.is_empty() || (loops == Loops::Interrupted && findings.stop.is_some()) {
+            if findings.questions.is_empty() || (loops != Loops::Whole && findings.stop.is_some()) {
                 findings.waits.drain(..).for_each(|(order, who)| add_wait(&mut self.waits, order, who));
                 return Ok(findings);
             }

@@ -23,7 +23,10 @@ use super::{BOTH, Who, other};
 
 /// Different states in one search.
 pub(crate) const STATES_MAX: usize = 100_000;
-/// Turns of a loop in which the other copy can interrupt it. It is well below [`REPEATS_MAX`], so that a copy does not
+/// The other copy must have interrupted a loop in its first and last turns before a program passes.
+pub(crate) const FIRST_TURNS: usize = 3;
+const LAST_TURNS: usize = 2;
+/// First turns in which it does so if there are few orders. It is well below [`REPEATS_MAX`], so that a copy does not
 /// count as endless only because it was interrupted in each turn.
 pub(crate) const INTERRUPTED_TURNS_MAX: usize = 12;
 
@@ -32,8 +35,8 @@ pub(crate) const INTERRUPTED_TURNS_MAX: usize = 12;
 pub(crate) enum Loops {
     /// After its first turns, the rest is one move.
     Whole,
-    /// Each call is a move.
-    Interrupted,
+    /// Each call in so many first turns is a move, and each in the [`LAST_TURNS`].
+    Interrupted(usize),
 }
 
 #[derive(Default)]
@@ -233,13 +236,21 @@ impl Search<'_> {
         if !state.order.is_polling(who) {
             return Some(state);
         }
-        if self.loops == Loops::Interrupted
-            && state.order.repeats(who) <= INTERRUPTED_TURNS_MAX
+        if let Loops::Interrupted(first_turns) = self.loops
             && let Some(end) = self.finish_loop(state.clone(), who, false)
         {
             // If the rest of the loop is not known yet, the state at its end leads to that question.
-            let is_known = self.behaviour.next(who, end.views[who]).is_some();
-            return Some(if is_known { state } else { end });
+            if self.behaviour.next(who, end.views[who]).is_none() {
+                return Some(end);
+            }
+            let middle = first_turns + 1..=end.order.repeats(who).saturating_sub(LAST_TURNS);
+            while middle.contains(&state.order.repeats(who))
+                && state.order.steps.len() < end.order.steps.len()
+            {
+                self.findings.has_repeats = true;
+                self.step(&mut state, who)?;
+            }
+            return Some(state);
         }
         self.findings.has_repeats = true;
         let other_waits = self.step_with_news(from, other(who)).is_none();

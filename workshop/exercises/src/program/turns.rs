@@ -9,7 +9,7 @@ use crate::model::call::{Call, Next, Reply};
 use crate::model::order::REPEATS_MAX;
 use crate::model::search::INTERRUPTED_TURNS_MAX;
 
-/// The turn after which turns are skipped. The search does not interrupt a loop so late.
+/// The turn after which turns are skipped. The search does not interrupt a loop in its middle.
 const SKIP_AFTER: usize = INTERRUPTED_TURNS_MAX + 2;
 const _: () = assert!(SKIP_AFTER < REPEATS_MAX && SKIP_AFTER < DOUBLINGS_MAX);
 

@@ -29,9 +29,11 @@ fn many_reads_under_the_lock_do_not_protect_a_later_write() {
 #[test]
 fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     let Some(folder) = Folder::with_python() else { return };
-    folder
-        .run("1 -- python3 attempts.py forgets_to_read_in_the_last_try 6")
-        .shows(1, "An order that shows it");
+    for tries in [6, 100] {
+        folder
+            .run(&format!("1 -- python3 attempts.py forgets_to_read_in_the_last_try {tries}"))
+            .shows(1, "An order that shows it");
+    }
 }
 
 #[test]
@@ -46,9 +48,7 @@ fn the_verdict_says_whether_all_orders_of_a_loop_were_tried() {
 
 #[thorough::only]
 #[test]
-fn a_loop_with_too_many_orders_makes_the_verdict_unknown() {
+fn a_right_program_whose_loop_has_too_many_orders_passes_and_is_told_so() {
     let Some(folder) = Folder::with_python() else { return };
-    folder
-        .run("5 -- python3 attempts.py takes_the_lock_often 8")
-        .shows(4, "unknown: the program has too many orders");
+    folder.run("5 -- python3 attempts.py takes_the_lock_often 8").shows(0, NOT_ALL_TRIED);
 }
