@@ -354,6 +354,7 @@ def forgets_to_read_in_the_last_try(tries):
         sell()
     elif shop.try_lock("gala"):
         shop.write(0)
+    shop.unlock("gala")
 
 
 def tries_to_pay(tries):

@@ -16,8 +16,6 @@ const START_MS: u64 = 2_000_000_000_000;
 const LATER_MS: u64 = 400 * 86_400_000 + 3_671_111;
 /// The last doubling of the time that a repeated call takes. It then takes 12 days.
 pub(super) const DOUBLINGS_MAX: usize = 30;
-/// `purchase-1-v2` has two digits. A time of day or a year has four.
-const PLAIN_DIGITS_MAX: usize = 3;
 
 /// When a copy starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,9 +37,9 @@ pub(super) fn elapsed_ms(earlier: usize) -> u64 {
     1 << earlier.min(DOUBLINGS_MAX)
 }
 
-/// Returns whether a name has enough digits to contain a time, or the hash of one.
+/// Returns whether a name has two digits in a row, as a time or its hash does. `purchase-1-v2` does not.
 pub(crate) fn may_contain_time(name: &Name) -> bool {
-    name.as_str().bytes().filter(u8::is_ascii_digit).count() > PLAIN_DIGITS_MAX
+    name.as_str().as_bytes().windows(2).any(|pair| pair.iter().all(u8::is_ascii_digit))
 }
 
 /// Returns a name that stands for this one at a later time.

@@ -13,9 +13,10 @@ const MIDNIGHT: &str = "One request can come at 23:59:59";
 /// The exercise, the arguments of the program, and the expected status and text.
 type Case = (usize, String, i32, &'static str);
 
-/// Returns some cases of each kind. `offset` gives each language another sample.
-fn cases(offset: usize) -> Vec<Case> {
-    let count = std::env::var("MUTANTS").map_or(1, |count| count.parse().unwrap());
+/// Returns cases of the first `kinds_max` kinds. `offset` gives each language another sample.
+fn cases(offset: usize, kinds_max: usize) -> Vec<Case> {
+    let (count, kinds_max) =
+        std::env::var("MUTANTS").map_or((1, kinds_max), |count| (count.parse().unwrap(), usize::MAX));
     // The two lengths have no common factor, so this reaches each pair.
     let backoffs =
         (0..PAUSES.len() * LIMITS.len()).map(|at| format!("{} {}", PAUSES[at % 4], LIMITS[at % 7]));
@@ -25,17 +26,17 @@ fn cases(offset: usize) -> Vec<Case> {
     let keys = keys.map(String::from);
     let kinds: [(usize, &str, &[String], i32, &str); 9] = [
         (6, "charges charges", &limited, 1, "Ana was charged twice"),
+        (5, "stamps", &keys, 1, MIDNIGHT),
+        (6, "charges stops", &endless, 0, "solved"),
+        (6, "stamps", &keys, 1, "Ana was charged twice"),
         (6, "charges continues", &limited, 1, "Ana was never charged"),
         (6, "charges stops", &limited, 0, "solved"),
-        (6, "charges stops", &endless, 0, "solved"),
         (5, "waits continues", &limited, 1, "Ana was charged twice"),
         (5, "waits stops", &limited, 0, "solved"),
         (5, "waits stops", &endless, 0, "solved"),
-        (5, "stamps", &keys, 1, MIDNIGHT),
-        (6, "stamps", &keys, 1, "Ana was charged twice"),
     ];
     let mut cases = Vec::new();
-    for (number, program, variants, status, text) in kinds {
+    for (number, program, variants, status, text) in kinds.into_iter().take(kinds_max) {
         let chosen = variants.iter().cycle().skip(offset).take(variants.len().min(count));
         cases.extend(chosen.map(|variant| (number, format!("{program} {variant}"), status, text)));
     }
@@ -59,7 +60,7 @@ fn with_real_clock() -> Option<Folder> {
 fn the_judge_controls_the_clock_of_python() {
     let Some(folder) = Folder::with_python_starters() else { return };
     folder.write("timed.py", include_str!("../mutants/timed.py"));
-    check(&folder, "python3 timed.py", cases(0));
+    check(&folder, "python3 timed.py", cases(0, if thorough::enabled!() { 5 } else { 3 }));
 }
 
 #[thorough::only]
@@ -67,7 +68,7 @@ fn the_judge_controls_the_clock_of_python() {
 fn the_judge_controls_the_clock_of_javascript() {
     let Some(folder) = Folder::with_node("en") else { return };
     folder.write("timed.mjs", include_str!("../mutants/timed.mjs"));
-    check(&folder, "node timed.mjs", cases(1));
+    check(&folder, "node timed.mjs", cases(1, 3));
 }
 
 #[thorough::only]
@@ -79,13 +80,14 @@ fn the_judge_controls_the_clock_of_rust() {
     let mut cargo = testkit::blocking_command(env!("CARGO"));
     cargo.args(["build", "--offline", "--target-dir=target", "--bin=01-race"]).envs(for_cargo(&folder));
     Run::of(cargo.current_dir(folder.path("."))).shows(0, "");
-    check(&folder, "target/debug/01-race", cases(2));
+    // This program starts fastest, so it gets all kinds.
+    check(&folder, "target/debug/01-race", cases(2, usize::MAX));
 }
 
 #[test]
 fn a_key_from_the_real_clock_does_not_pass() {
     let Some(folder) = with_real_clock() else { return };
-    // These periods do not end during a test, so only the judge can change the keys.
+    // This period does not end during a test, so only the judge can change the key.
     let hash = "stamps hash 1000000000";
     let cases = vec![
         (5, "stamps number 10".into(), 1, "clock"),

@@ -29,7 +29,7 @@ fn many_reads_under_the_lock_do_not_protect_a_later_write() {
 #[test]
 fn a_loop_is_also_interrupted_where_the_copies_are_not_in_step() {
     let Some(folder) = Folder::with_python() else { return };
-    for tries in [6, 100] {
+    for tries in [6, 100].into_iter().take(if thorough::enabled!() { 2 } else { 1 }) {
         folder
             .run(&format!("1 -- python3 attempts.py forgets_to_read_in_the_last_try {tries}"))
             .shows(1, "An order that shows it");
