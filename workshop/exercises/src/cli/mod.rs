@@ -31,7 +31,7 @@ pub use watch::Sources;
 
 /// The exit status if the program or the command has an error.
 pub const COULD_NOT_RUN: u8 = 3;
-/// The exit status if the judge has reached a limit of its own.
+/// The exit status if the judge has reached one of its limits.
 const UNKNOWN: u8 = 4;
 
 /// Fix a race in your own program, in any language; a judge tries the orders of its calls

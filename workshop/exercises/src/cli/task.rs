@@ -27,7 +27,7 @@ pub enum Judgement {
     NotYet(String),
     /// The program could not be run to its end.
     Unknown(String),
-    /// The judge has reached a limit of its own before it has seen the end.
+    /// The judge has reached one of its limits before it has seen the end.
     Undecided(String),
 }
 

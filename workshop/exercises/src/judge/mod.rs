@@ -116,7 +116,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// Returns whether the judge has reached a limit of its own, so that the program may well be right.
+    /// Returns whether the judge has reached one of its limits, so that the program may well be right.
     pub(crate) fn is_a_limit(&self) -> bool {
         use Problem::{Endless, Flood, LongLoop, Silent, Slow};
         match self {
