@@ -101,7 +101,7 @@ pub(crate) const HELP: Help = Help {
         ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
             "The load",
-            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --seconds --seed --retry-ms --no-storm",
+            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm",
         ),
         ("Protections", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
         ("The script", "--init --script --env --config --include-system-env-vars"),

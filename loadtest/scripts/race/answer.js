@@ -25,7 +25,7 @@ const TEXT_MAX = 20_000;
 export function answerOf(res, { number, seat, key }, step, isSale) {
   const whole = `${res.body ?? ''}\n${redirectOf(res)}`;
   const hasRefusedText = REFUSED_TEXT && whole.includes(REFUSED_TEXT);
-  // The last sale may also say "sold out". But "booked" within "fully booked" is no sale.
+  // The last sale may also say "sold out". But "fully booked" does not say "booked".
   const hasSoldText = SOLD_TEXT && (REFUSED_TEXT?.includes(SOLD_TEXT) ? whole.replaceAll(REFUSED_TEXT, ' ') : whole).includes(SOLD_TEXT);
   /** @type {Answer['stated']} */
   let stated = null;

@@ -73,7 +73,7 @@ function row(answers, kind, text) {
 
 /**
  * Returns a JSON member or a word that only this group has. It has no character that is special within a shell's single quotes.
- * It is no name or id of a buyer: several buyers have received it, and none has sent it.
+ * It is not a name or an id: several buyers have received it, and none has sent it.
  * @param {Reading[]} group @param {Reading[]} others @param {string} echoes
  */
 function markOf(group, others, echoes) {

@@ -40,7 +40,7 @@ export function likelySales(readings) {
     kind === 'sale' || REFUSED_TEXT || (form === sale?.form && wording.some(isOfSale)));
 }
 
-/** A 4xx is no sale if the last one has the user's text, as "sold out" has "sold". @param {Answer[]} answers @returns {Answer[]} */
+/** A 4xx is not a sale if the last one has the user's text, as "sold out" has "sold". @param {Answer[]} answers @returns {Answer[]} */
 function withoutFalseSales(answers) {
   const isInError = (/** @type {Answer=} */ answer) => answer?.stated === 'sale' && answer.status >= 400;
   if (!isInError(lastOf(answers))) return answers;
