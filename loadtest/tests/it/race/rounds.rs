@@ -61,10 +61,10 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
 }
 
 #[tokio::test]
-async fn with_a_count_a_shop_may_show_a_buyer_an_earlier_ticket() {
+async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one() {
     let shop = Shop::start(Plan { reset: Reset::KeepsTickets, seats: 1, ..SAFE }).await;
     let (exit, text) = shop.race(&[ROUNDS[1], "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
-    assert!(exit == 0 && text.contains("1 before the run, and 2 after it"), "{text}");
+    assert!(exit == 2 && text.contains("Round 1 of 1") && text.contains("1 ticket, but 2 sales"), "{text}");
 }
 
 #[tokio::test]
