@@ -46,10 +46,10 @@ words! {
     BUILDING: "one building", "un edificio";
     REGION: "one region", "una región";
     CONTINENTS: "two continents", "dos continentes";
-    SALES_FALL: "The sales of `raft` fall by much more, because each buyer waits for the round trips, and for the buyers ahead.",
-        "Las ventas de `raft` bajan mucho más, porque cada comprador espera las idas y vueltas, y a los que van delante.";
-    TOO_NOISY: "The sales of `raft` do not fall by clearly more, so this run does not show whether distance lowers them.",
-        "Las ventas de `raft` no bajan claramente más, así que esta ejecución no muestra si la distancia las reduce.";
+    SALES_FALL: "The sales of `raft` fall by much more, because each buyer waits for the round trips, and for the buyers ahead. An instance passes the lock on between its own buyers, so it can sell more than one ticket in a round trip.",
+        "Las ventas de `raft` bajan mucho más, porque cada comprador espera las idas y vueltas, y a los que van delante. Una instancia pasa el bloqueo entre sus propios compradores, así que puede vender más de un boleto por ida y vuelta.";
+    TOO_NOISY: "The sales of `raft` do not fall by clearly more than this noise, so this run does not show whether distance lowers them.",
+        "Las ventas de `raft` no bajan claramente más que este ruido, así que esta ejecución no muestra si la distancia las reduce.";
     LEFT_OUT: "Left out: the second half, because this shop cannot delay the messages inside its lock cluster. Run the lab without --target to see it.",
         "Se omitió la segunda parte, porque esta tienda no puede retrasar los mensajes dentro de su clúster. Para verla, ejecuta el laboratorio sin --target.";
 }

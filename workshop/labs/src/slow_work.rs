@@ -36,8 +36,8 @@ words! {
     WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
     WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
     ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
-    WHY: "Without the lock, many buyers make the call, only one can write, and the others call again. If buyers come one by one, the lock saves nothing. A row lock (lab 13) saves the same calls.",
-        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás llaman otra vez. Si llegan uno por uno, el bloqueo no ahorra nada. Un bloqueo de fila (laboratorio 13) ahorra las mismas llamadas.";
+    WHY: "Without the lock, many buyers make the call, only one can write, and the others pause and call again: at most 20 + 19 + … + 1 = 210 calls. If buyers come one by one, the lock saves nothing.",
+        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás esperan y llaman otra vez: como máximo 20 + 19 + … + 1 = 210 llamadas. Si llegan uno por uno, el bloqueo no ahorra nada.";
     WHY_TIME: "Each row takes at least 20 × 50 ms = 1 s, because the calls that lead to a ticket cannot overlap. The rest is noise, and the shop's own work, which adds up if buyers come one by one.",
         "Cada fila tarda al menos 20 × 50 ms = 1 s, porque las llamadas que dan un boleto no pueden solaparse. El resto es ruido, y el trabajo de la tienda, que se suma si llegan uno por uno.";
     SEAT_FIRST: "If the write does not need the call's answer, take the seat first, with Ana's `update` and a key for retries. Then call, and return the seat if that fails.",

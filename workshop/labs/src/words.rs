@@ -123,8 +123,8 @@ words! {
     ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
         "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
     SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
-    SINGLE_TIMES: "Each row of this table has nine buyers, who came one at a time. Their times differ because the computer also does other work: this is noise. If the two ranges overlap, a purchase can be faster with the lock by chance.",
-        "Cada fila de esta tabla tiene nueve compradores, que llegaron de uno en uno. Sus tiempos varían porque la computadora también hace otras cosas: eso es ruido. Si los dos rangos se solapan, una compra con bloqueo puede ser más rápida por azar.";
+    SINGLE_TIMES: "Each row of this table has nine buyers, who came one at a time. Only the lock of the seats differs. Their times differ because the computer also does other work: this is noise. If the two ranges overlap, a purchase can be faster with the lock by chance.",
+        "Cada fila de esta tabla tiene nueve compradores, que llegaron de uno en uno. Solo cambia el bloqueo de los asientos. Sus tiempos varían porque la computadora también hace otras cosas: eso es ruido. Si los dos rangos se solapan, una compra con bloqueo puede ser más rápida por azar.";
     BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed. Press Enter to reconnect it.",
         "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
     AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",

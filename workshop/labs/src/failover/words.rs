@@ -7,14 +7,14 @@ words! {
     STEPS: "Many teams keep their locks in the data store Redis. Its leader copies each lock to a follower. One seat is left, and Redis and Raft get these steps:\n\
             1. All links between the lock servers are cut.\n\
             2. Ana asks for the lock, once.\n\
-            3. When she has her answer, the lab lets a follower become the leader.\n\
-            4. Ben asks for the lock, before Ana has written.\n\
+            3. When she has her answer, the lab lets a follower become the leader. With Raft, it reconnects the followers.\n\
+            4. Ben asks for the lock, before Ana has written. Then each holder who saw the seat free writes.\n\
             The first sale leaves out step 1. Please wait …",
         "Muchos equipos guardan sus bloqueos en el almacén de datos Redis. Su líder copia cada bloqueo a un seguidor. Queda un asiento, y Redis y Raft pasan por estos pasos:\n\
             1. Se cortan todos los enlaces entre los servidores de bloqueo.\n\
             2. Ana pide el bloqueo, una sola vez.\n\
-            3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder.\n\
-            4. Ben pide el bloqueo antes de que Ana escriba.\n\
+            3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder. Con Raft, reconecta a los seguidores.\n\
+            4. Ben pide el bloqueo antes de que Ana escriba. Después escribe cada titular que vio el asiento libre.\n\
             La primera venta omite el paso 1. Espera …";
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
@@ -25,8 +25,8 @@ words! {
     NOT_GRANTED: "gets an error", "recibe un error";
     WHY: "Redis grants a lock first, and copies it later. With the link, the copy arrived in time. Without it, the new leader granted Ana's lock again.",
         "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo. Sin él, el líder nuevo concedió otra vez el de Ana.";
-    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members could elect a leader, so Ana's request gave up after 4 seconds.",
-        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos miembros que pudieran elegir un líder, y la petición de Ana se rindió a los 4 segundos.";
+    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members could elect a leader while Ana waited, so Ana's request gave up after 4 seconds.",
+        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos miembros que pudieran elegir un líder mientras Ana esperaba, y la petición de Ana se rindió a los 4 segundos.";
     CHECK: "In the last row, the database refused Ben's write, because the seat had changed since his read. Raft needs this check, too (lab 5).",
         "En la última fila, la base de datos rechazó la escritura de Ben, porque el asiento cambió desde su lectura. Raft también necesita este control (laboratorio 5).";
     LEFT_OUT: "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page is workshop/labs/en/lab-04.md.",

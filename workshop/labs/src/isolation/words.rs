@@ -14,13 +14,15 @@ words! {
     STATEMENT: "statement: count and insert in one statement",
         "sentencia: contar e insertar en una sola sentencia";
     LEVELS: "The isolation level says what a transaction sees of the others:\n\
-         - read committed (default): each statement sees what was committed before it.\n\
+         - read committed (default): each statement sees what was committed before it. To change or lock a \
+         row that another transaction is changing, it waits, and then reads that row again, but no other.\n\
          - repeatable read: all statements see the same data as the first one. To change or lock a row that \
          another transaction has changed since then is an error.\n\
          - serializable: it is also an error if the result could not happen with one buyer after \
          the other.",
         "El nivel de aislamiento dice qué ve una transacción de las otras:\n\
-         - read committed (por defecto): cada sentencia ve los commits anteriores a ella.\n\
+         - read committed (por defecto): cada sentencia ve los commits anteriores a ella. Para cambiar una \
+         fila que otra está cambiando, o pedir su bloqueo, espera y relee esa fila, pero ninguna otra.\n\
          - repeatable read: todas las sentencias ven los mismos datos que la primera. Si otra transacción \
          cambió una fila desde entonces, cambiarla o pedir su bloqueo es un error.\n\
          - serializable: también es un error si el resultado no podría darse con un comprador tras otro.";
