@@ -8,8 +8,10 @@
 //! fencing token is safe.
 //!
 //! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it uses the terminal
-//! as it would alone. The lock is released when the command and all its descendants have ended.
+//! as it would alone. The lock is released when the command and all its descendants have ended. Descendants that
+//! remain after the command get [`LINGER`] to end by themselves, and are then stopped.
 
+use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -17,8 +19,9 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use kit_output::errln;
 use lock_client::{ClientConfig, Grant, LockClient};
+use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, setsid};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{self, SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -28,6 +31,8 @@ use crate::{family, keeper};
 
 /// The time between SIGTERM and SIGKILL; a quarter of the time to live if that is less.
 const NOTICE: Duration = Duration::from_millis(500);
+/// How long the command's processes may continue after its end. For example, a filter still writes the end of its log.
+const LINGER: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(mut config: ClientConfig, args: LockArgs, owner: Pid) -> anyhow::Result<ExitCode> {
     config.ttl = args.ttl;
@@ -85,6 +90,11 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
         loop {
             tokio::select! {
                 _ = child_ended.recv() => if let Some(status) = family::status_of(command)? {
+                    tokio::select! {
+                        _ = timeout(LINGER, all_ended(&mut child_ended)) => {}
+                        () = ends_within(grant, notice) => {}
+                        _ = interrupted(signals, owner) => {}
+                    }
                     return io::Result::Ok((exit_code(status), "the command has ended"));
                 },
                 () = ends_within(grant, notice) => return Ok((ExitCode::from(70), match grant.is_broken() {
@@ -112,11 +122,29 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
     Ok(code)
 }
 
+/// Waits until this process has no descendants.
+async fn all_ended(child_ended: &mut unix::Signal) {
+    while family::has_children() {
+        child_ended.recv().await;
+    }
+}
+
 fn start(grant: &Grant, args: &LockArgs) -> io::Result<Pid> {
+    match spawn(grant, &args.command) {
+        // A script without `#!`. As with `flock` and `env`, the shell runs it.
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
+            let shell = ["/bin/sh", "-c", r#"exec "$@""#, "lockctl"].map(OsString::from);
+            spawn(grant, &[&shell, &args.command[..]].concat())
+        }
+        started => started,
+    }
+}
+
+fn spawn(grant: &Grant, words: &[OsString]) -> io::Result<Pid> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let mut command = Command::new(&args.command[0]);
+    let mut command = Command::new(&words[0]);
     command
-        .args(&args.command[1..])
+        .args(&words[1..])
         .env("LOCK_NAME", grant.names().join(","))
         .env("LOCK_FENCING_TOKEN", grant.fencing_token().to_string())
         .env_remove(keeper::OWNER);

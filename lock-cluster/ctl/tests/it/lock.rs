@@ -78,3 +78,34 @@ async fn names_that_are_dots_can_be_shown_and_broken() {
     }))
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_script_without_a_first_line_for_its_interpreter_runs_in_the_shell() {
+    let (shell, dir) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
+    // By another process: while this one has a file open for writing, the children of other tests inherit it.
+    let write = r#"echo 'echo "$LOCK_NAME $# $1"; exit 7' >job; chmod +x job"#;
+    assert!(
+        testkit::command("sh").args(["-c", write]).current_dir(&dir).status().await.expect("sh").success()
+    );
+    for name in ["./job", "job"] {
+        let mut command = shell.command(&["lock", "x", "--", name, "a $b", ""]);
+        let output = command.current_dir(&dir).env("PATH", dir.path()).output().await.expect("it runs");
+        assert_eq!(
+            (output.status.code(), text(&output.stdout)),
+            (Some(7), "x 2 a $b\n".to_owned()),
+            "{name}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_filter_that_ends_after_the_command_writes_the_whole_log() {
+    let (shell, dir) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
+    // The filter begins only when the command has ended, and the keeper has noticed that.
+    let job =
+        "seq 20 | { while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.05; cat >log; } & exit 3";
+    let mut command = shell.command(&["lock", "x", "--ttl", TTL_LONG, "--", "sh", "-c", job]);
+    let output = command.current_dir(&dir).output().await.expect("it runs");
+    assert_eq!((output.status.code(), text(&output.stderr)), (Some(3), String::new()));
+    assert_eq!(std::fs::read_to_string(dir.path().join("log")).expect("a log").lines().count(), 20);
+}
