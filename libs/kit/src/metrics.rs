@@ -3,6 +3,7 @@
 //! All series have the labels `service` and `instance`, because several instances may run in one process. Requests are
 //! counted by route pattern, not by path: an id in a label would create one series per purchase.
 
+mod format;
 mod samples;
 
 use std::{
@@ -26,6 +27,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
+pub(crate) use self::format::Format;
 pub use self::samples::Sample;
 use self::samples::Samples;
 
@@ -97,7 +99,7 @@ impl Metrics {
         body + self.encode().as_str()
     }
 
-    /// Returns the registry in the text format of Prometheus.
+    /// Returns the registry in the format OpenMetrics.
     pub fn encode(&self) -> String {
         let registry = self.registry.lock();
         let mut body = String::new();

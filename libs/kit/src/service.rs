@@ -15,7 +15,7 @@ use axum::{
     Json, Router,
     body::Bytes,
     extract::Request,
-    http::{StatusCode, header},
+    http::{HeaderMap, StatusCode, header},
     response::IntoResponse,
     routing::get,
 };
@@ -29,7 +29,7 @@ use crate::{
     faults::Faults,
     health::Checks,
     identity,
-    metrics::{Metrics, Sample},
+    metrics::{Format, Metrics, Sample},
     problem::Problem,
     profile,
 };
@@ -138,7 +138,7 @@ impl HttpService {
             .route("/healthz", get(move || async move { Json(alive) }))
             .route(identity::PATH, identity::route(name, &instance))
             .route("/readyz", get(move || async move { checks.run(name).await }))
-            .route("/metrics", get(move || async move { scrape(&metrics).await }))
+            .route("/metrics", get(move |headers: HeaderMap| async move { scrape(&metrics, &headers).await }))
             .route(
                 "/openapi.json",
                 get(move || async move { ([(header::CONTENT_TYPE, "application/json")], openapi) }),
@@ -166,9 +166,10 @@ fn with_descriptions(mut openapi: OpenApi) -> OpenApi {
     openapi
 }
 
-async fn scrape(metrics: &Metrics) -> impl IntoResponse + use<> {
-    let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, content_type)], metrics.scrape().await)
+async fn scrape(metrics: &Metrics, request: &HeaderMap) -> impl IntoResponse + use<> {
+    let format = Format::accepted_by(request);
+    let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
+    (headers, format.convert(metrics.scrape().await))
 }
 
 async fn unknown_path(request: Request, docs: &str) -> Problem {

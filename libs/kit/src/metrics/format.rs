@@ -1,0 +1,96 @@
+//! The two text formats of metrics, and the choice between them by the header `Accept`.
+//!
+//! Prometheus asks for OpenMetrics, which our library writes. Browsers and `promtool` read only the older
+//! format. Both have the same series.
+
+use std::collections::HashSet;
+
+use http::{HeaderMap, header};
+
+/// A format of `/metrics`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    OpenMetrics,
+    Plain,
+}
+
+impl Format {
+    /// Returns OpenMetrics if the client names it, and does not prefer plain text.
+    pub(crate) fn accepted_by(headers: &HeaderMap) -> Self {
+        let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
+        let ranges: Vec<_> = lists.flat_map(|list| list.split(',')).map(with_weight).collect();
+        let weight_of = |wanted: &str| {
+            let named = ranges.iter().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
+            named.map(|&(_, weight)| weight).fold(0.0, f32::max)
+        };
+        let weight = weight_of("application/openmetrics-text");
+        if weight > 0.0 && weight >= weight_of("text/plain") { Self::OpenMetrics } else { Self::Plain }
+    }
+
+    pub(crate) fn content_type(self) -> &'static str {
+        match self {
+            Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            Self::Plain => "text/plain; version=0.0.4; charset=utf-8",
+        }
+    }
+
+    /// Converts a text in OpenMetrics into this format.
+    pub(crate) fn convert(self, open_metrics: String) -> String {
+        match self {
+            Self::OpenMetrics => open_metrics,
+            Self::Plain => to_plain(&open_metrics),
+        }
+    }
+}
+
+/// Splits `text/plain;version=0.0.4;q=0.5` into its media type and its weight.
+fn with_weight(range: &str) -> (&str, f32) {
+    let mut parts = range.split(';').map(str::trim);
+    let name = parts.next().unwrap_or_default();
+    (name, parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0))
+}
+
+/// The older format has no line for the end. It describes a counter under the name of its series, with `_total`.
+fn to_plain(open_metrics: &str) -> String {
+    let counter = |line| str::strip_prefix(line, "# TYPE ")?.strip_suffix(" counter");
+    let counters: HashSet<_> = open_metrics.lines().filter_map(counter).collect();
+    let lines = open_metrics.lines().filter(|line| *line != "# EOF");
+    lines
+        .map(|line| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
+            ["#", kind, name, rest] if counters.contains(name) => format!("# {kind} {name}_total {rest}\n"),
+            _ => format!("{line}\n"),
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_client_that_prefers_open_metrics_gets_it() {
+        let prometheus = "application/openmetrics-text;version=1.0.0,\
+            application/openmetrics-text;version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1";
+        for (accept, format) in [
+            (prometheus, Format::OpenMetrics),
+            ("Application/OpenMetrics-Text", Format::OpenMetrics),
+            ("text/plain; q=0.9, application/openmetrics-text; q=0.5", Format::Plain),
+            ("application/openmetrics-text;q=0", Format::Plain),
+            ("text/html,application/xhtml+xml,*/*;q=0.8", Format::Plain),
+            ("*/*", Format::Plain),
+        ] {
+            let headers = HeaderMap::from_iter([(header::ACCEPT, accept.parse().expect("a header"))]);
+            assert_eq!(Format::accepted_by(&headers), format, "{accept}");
+        }
+        assert_eq!(Format::accepted_by(&HeaderMap::new()), Format::Plain);
+    }
+
+    #[test]
+    fn plain_text_has_the_same_series_and_describes_a_counter_by_its_whole_name() {
+        let gauge = "# HELP sales_open Sales now.\n# TYPE sales_open gauge\nsales_open 2\n";
+        let open = format!("# HELP sales All sales.\n# TYPE sales counter\nsales_total 7\n{gauge}# EOF\n");
+        let plain =
+            format!("# HELP sales_total All sales.\n# TYPE sales_total counter\nsales_total 7\n{gauge}");
+        assert_eq!(Format::Plain.convert(open), plain);
+    }
+}
