@@ -3,6 +3,8 @@
 //! A caller that [finds instances by DNS](crate::instances) sends its requests to that address. Later, another program can get
 //! the same address. So each process has a random id, each of these requests names the id that it expects, and any other process
 //! refuses the request.
+//!
+//! A URL in a fixed list can name the wrong service. So a request to such a URL names the service that it expects.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -18,6 +20,9 @@ use crate::shutdown;
 pub(crate) const PATH: &str = "/instance";
 /// The request header with the id of the process for which the request is meant.
 pub(crate) const EXPECTED_RUN: HeaderName = HeaderName::from_static("expected-run");
+
+/// The request header with the name of the service for which the request is meant.
+pub(crate) const EXPECTED_SERVICE: HeaderName = HeaderName::from_static("expected-service");
 
 static RUN_ID: LazyLock<u64> = LazyLock::new(rand::random);
 
@@ -63,4 +68,14 @@ pub(crate) fn check(headers: &HeaderMap) -> Result<(), Problem> {
     }
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "wrong-instance")
         .detail("this request is meant for an instance that had this address before; nothing was done"))
+}
+
+/// Refuses a request that is meant for another service. The problem has the name of this one.
+pub(crate) fn check_service(headers: &HeaderMap, service: &str) -> Result<(), Problem> {
+    if headers.get(EXPECTED_SERVICE).is_none_or(|expected| expected == service) {
+        return Ok(());
+    }
+    Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "wrong-service")
+        .detail(format!("this is {service}, and the request is meant for another service; nothing was done"))
+        .with("service", service))
 }

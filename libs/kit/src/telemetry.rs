@@ -1,10 +1,11 @@
 //! Writes logs to stderr: as text on a terminal, as JSON lines otherwise. stdout has only the program's own output, such as
 //! `ready http://…`. [`kit_output`] keeps a closed or stalled log from affecting the program.
 
-use tracing::Subscriber;
+mod filter;
+
+use tracing::{Level, Subscriber};
 use tracing_subscriber::{
-    Layer, filter::Targets, fmt, layer::SubscriberExt as _, registry::LookupSpan,
-    util::SubscriberInitExt as _,
+    Layer, fmt, layer::SubscriberExt as _, registry::LookupSpan, util::SubscriberInitExt as _,
 };
 
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, traces};
@@ -19,6 +20,10 @@ pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openra
 /// main module of each missed threshold. The result of the load test names both.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
 
+/// The target of the spans that say which request or purchase a line is about. No filter hides them, because a
+/// warning needs them most. Create them at the level `error`, and with few fields.
+pub const CONTEXT: &str = "last_ticket::context";
+
 /// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
 pub fn init(args: &TelemetryArgs) {
     init_with(args, DEFAULT_FILTER);
@@ -29,11 +34,15 @@ pub fn init_quiet(args: &TelemetryArgs) {
     init_with(args, QUIET_FILTER);
 }
 
+/// The same for a program that logs only what `RUST_LOG` names.
+pub fn init_silent(args: &TelemetryArgs) {
+    init_with(args, "off");
+}
+
 fn init_with(args: &TelemetryArgs, default_filter: &str) {
-    let chosen = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
-    let filter: Targets = chosen
-        .and_then(|filter| filter.parse().ok())
-        .unwrap_or_else(|| default_filter.parse().expect("the default filters can be read"));
+    let value = std::env::var_os("RUST_LOG").unwrap_or_default();
+    let filter::Chosen { filter, warning } = filter::choose(&value.to_string_lossy(), default_filter);
+    let filter = filter.with_target(CONTEXT, Level::ERROR);
     let registry = tracing_subscriber::registry();
     let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
         None => registry.with(filter).with(logs(args.log_format)).try_init(),
@@ -44,6 +53,8 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
     };
     if result.is_err() {
         tracing::debug!("logging was started before");
+    } else if let Some(warning) = warning {
+        tracing::warn!("{warning}");
     }
 }
 
@@ -66,16 +77,37 @@ where
 {
     let is_terminal = kit_output::stderr().is_terminal();
     if format == LogFormat::Human || format == LogFormat::Auto && is_terminal {
-        fmt::layer().with_writer(kit_output::stderr).with_ansi(is_terminal).with_target(false).boxed()
+        let has_colors = is_terminal && allows_colors(|name| std::env::var(name).unwrap_or_default());
+        fmt::layer().with_writer(kit_output::stderr).with_ansi(has_colors).with_target(false).boxed()
     } else {
         kit_output::report_drops_as_json();
         fmt::layer().json().flatten_event(true).with_writer(kit_output::stderr).boxed()
     }
 }
 
+/// Follows <https://no-color.org>, and the name of a terminal that has no escape sequences.
+fn allows_colors(variable: impl Fn(&str) -> String) -> bool {
+    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
+}
+
 #[cfg(test)]
 mod tests {
+    use tracing_subscriber::filter::Targets;
+
     use super::*;
+
+    #[test]
+    fn a_terminal_gets_colors_unless_a_variable_forbids_them() {
+        for (name, value, has_colors) in [
+            ("TERM", "xterm", true),
+            ("NO_COLOR", "", true),
+            ("NO_COLOR", "1", false),
+            ("TERM", "dumb", false),
+        ] {
+            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
+            assert_eq!(allows_colors(variable), has_colors, "{name}={value}");
+        }
+    }
 
     #[test]
     fn the_variables_of_opentelemetry_decide_where_traces_go() {

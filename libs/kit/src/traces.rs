@@ -9,6 +9,8 @@
 //!
 //! A slow collector delays no request: spans wait in a queue of 2048, and further ones are dropped.
 
+mod cause;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -102,11 +104,52 @@ pub fn traceparent() -> Option<String> {
     id.is_valid().then(|| format!("00-{}-{}-{:02x}", id.trace_id(), id.span_id(), id.trace_flags()))
 }
 
+/// Creates the `traceparent` of a new trace.
+pub fn new_traceparent() -> String {
+    // `| 1`: an id of zeros would be invalid.
+    format!("00-{:032x}-{:016x}-01", rand::random::<u128>() | 1, rand::random::<u64>() | 1)
+}
+
+/// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case, with
+/// ids that are not all zero.
+pub fn trace_id(traceparent: &str) -> Option<&str> {
+    let mut parts = traceparent.split('-');
+    let mut hex = |len: usize| {
+        let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        parts.next().filter(|part| part.len() == len && is_hex(part))
+    };
+    let (version, trace, span, _flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
+    let is_set = |id: &str| id.bytes().any(|byte| byte != b'0');
+    (parts.next().is_none() && version != "ff" && is_set(trace) && is_set(span)).then_some(trace)
+}
+
+pub(crate) fn trace_id_in(headers: &HeaderMap) -> Option<&str> {
+    trace_id(headers.get(TRACEPARENT)?.to_str().ok()?)
+}
+
+pub(crate) fn is_exported() -> bool {
+    PROVIDER.get().is_some()
+}
+
+/// Gives a request without a valid `traceparent` a new one, so that all services log the same trace id. If traces
+/// are exported, the span of the request begins the trace.
+pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
+    if !is_exported() && trace_id_in(headers).is_none() {
+        let value = HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
+        headers.insert(TRACEPARENT, value);
+    }
+}
+
 /// Does what [`join`] does for a request.
 pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
-    if PROVIDER.get().is_some() {
-        span.set_attribute("url.path", path.to_owned());
-        join(span, service, headers.get(TRACEPARENT).and_then(|value| value.to_str().ok()));
+    if !is_exported() {
+        return;
+    }
+    span.set_attribute("url.path", path.to_owned());
+    let caller = trace_id_in(headers).and(headers.get(TRACEPARENT));
+    join(span, service, caller.and_then(|value| value.to_str().ok()));
+    if caller.is_none() {
+        span.record("trace.id", span.context().span().span_context().trace_id().to_string());
     }
 }
 
@@ -213,9 +256,11 @@ impl SpanExporter for Exporter {
         if let Err(error) = exported
             && !was_failing
         {
+            let (http, url, error) = (self.http.clone(), self.url.clone(), error.to_string());
+            let cause = self.runtime.spawn(async move { cause::find(&http, &url, error).await }).await;
             tracing::warn!(
                 url = without_password(&self.url),
-                error = without_password(&error.to_string()),
+                error = without_password(&cause.unwrap_or_else(|stopped| stopped.to_string())),
                 "cannot export traces; spans are lost until the collector answers"
             );
         }

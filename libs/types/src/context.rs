@@ -8,6 +8,8 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use service_kit::extract::parse_header;
+pub use service_kit::traces::new_traceparent;
+use service_kit::traces::trace_id;
 use service_kit::{Problem, RequestFault};
 
 use crate::{ChargeStrategy, PaymentKey, Strategy, header};
@@ -116,24 +118,6 @@ fn unknown(kind: &str, text: &str) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "unknown-strategy").detail(format!("there is no {kind} {text:?}"))
 }
 
-/// Checks for `00-<32 hex>-<16 hex>-<2 hex>`, lower case, ids not all zero.
-fn is_traceparent(text: &str) -> bool {
-    let hex = |part: &str, len: usize| {
-        part.len() == len && part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-    };
-    let parts: Vec<_> = text.split('-').collect();
-    matches!(parts[..], [version, trace, span, flags]
-        if hex(version, 2) && version != "ff" && hex(flags, 2)
-            && hex(trace, 32) && trace.bytes().any(|byte| byte != b'0')
-            && hex(span, 16) && span.bytes().any(|byte| byte != b'0'))
-}
-
-/// Creates the header value of a new trace.
-pub fn new_traceparent() -> String {
-    // `| 1`: an id of zeros would be invalid.
-    format!("00-{:032x}-{:016x}-01", rand::random::<u128>() | 1, rand::random::<u64>() | 1)
-}
-
 impl<S: Send + Sync> FromRequestParts<S> for CallContext {
     type Rejection = Problem;
 
@@ -156,7 +140,7 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
             payment_key: parse_header(&parts.headers, header::PAYMENT_KEY)?,
             fault,
             traceparent: traceparent
-                .filter(|text: &String| is_traceparent(text))
+                .filter(|text: &String| trace_id(text).is_some())
                 .or_else(|| Some(new_traceparent())),
         })
     }
@@ -237,6 +221,6 @@ mod tests {
         );
         let anew =
             read(&[("traceparent", "00-zz-1-01")], true).await.expect("good").traceparent.expect("a new one");
-        assert!(is_traceparent(&anew), "{anew}");
+        assert!(trace_id(&anew).is_some(), "{anew}");
     }
 }

@@ -66,7 +66,11 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
             }
         }
         // A lab causes errors on purpose, and prints their effect.
-        Some(Command::Lab(_) | Command::Workshop(_)) if std::env::var_os("RUST_LOG").is_none() => {}
+        Some(Command::Lab(_) | Command::Workshop(_)) => {
+            if std::env::var_os("RUST_LOG").is_some() {
+                telemetry::init_silent(&args.telemetry);
+            }
+        }
         _ => telemetry::init_quiet(&args.telemetry),
     }
     limits::raise_nofile();

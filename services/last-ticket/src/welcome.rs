@@ -36,7 +36,10 @@ pub(crate) fn of_shop(
     lines.extend(moved_ports(resources));
     lines.push(("API", format!("{door}/docs")));
     lines.push(("data", place_of_data(&resources.config, variables)));
-    lines.extend(variables.list().map(|names| ("variables in use", names)));
+    // It has no flag, but a value for another project can hide the shop's warnings.
+    let log = std::env::var_os("RUST_LOG").filter(|value| !value.is_empty()).map(|_| "RUST_LOG".to_owned());
+    let names: Vec<_> = variables.list().into_iter().chain(log).collect();
+    lines.extend((!names.is_empty()).then(|| ("variables in use", names.join(", "))));
     lines.push(("stop", "Ctrl-C".to_owned()));
     format!("ready {door}\n\n{}", table(&lines))
 }

@@ -19,16 +19,18 @@ use axum::{
 };
 use tower::{ServiceBuilder, limit::GlobalConcurrencyLimitLayer};
 use tower_http::{catch_panic::CatchPanicLayer, set_header::SetResponseHeaderLayer, trace::TraceLayer};
-use tracing::{Span, field::Empty};
+use tracing::{Level, Span, field::Empty};
 
 use super::around::around;
 use crate::{
     extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
     faults::{Faults, RequestFault},
+    identity,
     metrics::Metrics,
     problem::{self, Problem},
     slots::Slot,
-    traces::{self, TRACEPARENT},
+    telemetry::CONTEXT,
+    traces,
 };
 
 /// Names the instance that sent the response, so that clients can see the load balancing.
@@ -64,7 +66,7 @@ impl Layers {
             .layer(around(move |request| inject_faults(faults.clone(), request)))
             .layer(around(complete_problem))
             // Before the limit: a client that sends its body slowly must not count among the requests in progress.
-            .layer(from_fn_with_state(long_bodies, read_body))
+            .layer(from_fn_with_state((service, long_bodies), admit))
             .layer(HandleErrorLayer::new(refuse))
             .load_shed()
             // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with the body, so
@@ -72,6 +74,7 @@ impl Layers {
             .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
             // The front door keeps the name of the service whose response it passes on.
             .layer(SetResponseHeaderLayer::if_not_present(SERVED_BY, served_by))
+            .map_request(begin_trace)
             .layer(trace)
             .map_request(become_parent)
             .layer(around(move |request| count(metrics.clone(), request)))
@@ -103,12 +106,13 @@ pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -
     move |response| problem::complete(response, uri.path())
 }
 
-/// Reads the whole body, within its limits of size and time.
-async fn read_body(
-    State(long_bodies): State<&'static [&'static str]>,
+/// Refuses a request that is meant for another service. Reads the whole body, within its limits of size and time.
+async fn admit(
+    State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
+    identity::check_service(request.headers(), service)?;
     if long_bodies.contains(&route(&request)) {
         request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
     }
@@ -128,16 +132,33 @@ fn overloaded() -> Problem {
         .detail("too many requests are in progress; this one was not executed")
 }
 
+fn begin_trace(mut request: Request) -> Request {
+    traces::begin_if_missing(request.headers_mut());
+    request
+}
+
 /// Opens the span of a request. The handler records the empty fields that it knows.
 fn span(service: &'static str, instance: &str, request: &Request) -> Span {
-    let route = route(request);
-    let span = tracing::info_span!(
+    let (route, trace_id) = (route(request), traces::trace_id_in(request.headers()));
+    // Each further field costs time in each request. A log that has only warnings gets those that name the request.
+    if !traces::is_exported() && !tracing::enabled!(Level::INFO) {
+        return tracing::error_span!(
+            target: CONTEXT,
+            "request",
+            service.instance = %instance,
+            http.method = %request.method(),
+            http.route = %route,
+            trace.id = trace_id,
+        );
+    }
+    let span = tracing::error_span!(
+        target: CONTEXT,
         "request",
         service.instance = %instance,
         http.method = %request.method(),
         http.route = %route,
         http.status = Empty,
-        trace.id = trace_id(request),
+        trace.id = trace_id,
         purchase.id = Empty,
         payment.id = Empty,
         hold.id = Empty,
@@ -153,11 +174,6 @@ fn span(service: &'static str, instance: &str, request: &Request) -> Span {
     span
 }
 
-fn trace_id(request: &Request) -> &str {
-    let value = request.headers().get(TRACEPARENT);
-    value.and_then(|value| value.to_str().ok()?.split('-').nth(1)).unwrap_or_default()
-}
-
 fn log(response: &Response, took: Duration, span: &Span) {
     let status = response.status();
     span.record("http.status", status.as_u16());
@@ -166,7 +182,7 @@ fn log(response: &Response, took: Duration, span: &Span) {
     match status {
         // A busy service responds with 503. Every other 5xx is a defect.
         StatusCode::SERVICE_UNAVAILABLE => tracing::debug!(problem = slug, "answered"),
-        _ if status.is_server_error() => tracing::warn!(problem = slug, "answered"),
+        _ if status.is_server_error() => tracing::warn!(status = status.as_u16(), problem = slug, "answered"),
         _ => tracing::debug!(problem = slug, "answered"),
     }
 }

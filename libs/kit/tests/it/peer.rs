@@ -132,11 +132,12 @@ async fn a_busy_service_does_not_say_that_an_earlier_try_has_done_nothing() {
 async fn the_context_travels_with_the_call() {
     let echo = async |headers: HeaderMap| Json(headers["traceparent"].to_str().unwrap().to_owned());
     let demo = start(Router::new().route("/", get(echo)));
+    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let context =
-        HeaderMap::from_iter([(HeaderName::from_static("traceparent"), HeaderValue::from_static("00"))]);
+        HeaderMap::from_iter([(HeaderName::from_static("traceparent"), HeaderValue::from_static(trace))]);
     for url in both_ways(&demo) {
         let seen = peer(&[&url]).get("/").context(context.clone()).send::<String>().await.unwrap().body;
-        assert_eq!(seen, "00");
+        assert_eq!(seen, trace);
     }
 }
 

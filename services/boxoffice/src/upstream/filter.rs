@@ -1,11 +1,10 @@
 //! What passes the front door: the parts of a client's request that a service gets, and the headers that the client gets back.
 
 use axum::extract::Request;
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderMap, HeaderName};
 use reqwest::Url;
 use service_kit::extract::read_body;
 use service_kit::{Outgoing, Problem};
-use ticketing_types::context::new_traceparent;
 use ticketing_types::header::{
     BREAKPOINTS, CHARGE_STRATEGY, FAULT, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY, PAYMENT_KEY,
     TRACEPARENT,
@@ -35,10 +34,7 @@ pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {
     if url.is_ok_and(|url| url.path() != parts.uri.path()) {
         return Err(Problem::not_found(format!("there is nothing at {}", parts.uri.path())));
     }
-    let mut headers = only(&parts.headers, &REQUEST_HEADERS);
-    // The trace begins here, so that a copy for another instance has the same one.
-    let trace = || HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
-    headers.entry(TRACEPARENT).or_insert_with(trace);
+    let headers = only(&parts.headers, &REQUEST_HEADERS);
     Ok(Outgoing { method: parts.method, target, headers, body: read_body(body).await? })
 }
 
@@ -63,6 +59,7 @@ mod tests {
         let request =
             Request::builder().uri(path).header("connection", "keep-alive, x-mine").header("x-mine", "1");
         let request = request.header("authorization", "Bearer presenter").header("lock-strategy", "raft");
+        let request = request.header("traceparent", service_kit::traces::new_traceparent());
         request.body(Body::from("hello")).expect("a request")
     }
 

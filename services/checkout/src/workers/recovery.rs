@@ -10,8 +10,10 @@ use std::time::{Duration, Instant};
 use ticketing_types::CallContext;
 
 use rand::seq::SliceRandom as _;
+use service_kit::{telemetry::CONTEXT, traces};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
+use tracing::Instrument as _;
 
 use crate::domain::driver::Driver;
 use crate::domain::{Checkout, handover};
@@ -76,10 +78,14 @@ impl Recovery {
             let Some(purchase) = self.checkout.store.claim(&id).await? else { continue };
             tracing::info!(purchase.id = %id, step = ?purchase.saga.state(), "continues an unfinished purchase");
             let checkout = self.checkout.clone();
-            self.drives.spawn(async move {
+            let trace_id = purchase.terms.traceparent.as_deref().and_then(traces::trace_id);
+            let span =
+                tracing::error_span!(target: CONTEXT, "recovery", purchase.id = %id, trace.id = trace_id);
+            let drive = async move {
                 let mut driver = Driver::new(&checkout, purchase, CallContext::default(), Instant::now());
                 handover::drive(&mut driver).await;
-            });
+            };
+            self.drives.spawn(drive.instrument(span));
             continued += 1;
         }
         Ok(continued)

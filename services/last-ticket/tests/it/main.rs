@@ -63,6 +63,7 @@ mod last_ticket;
 mod lifecycle;
 mod live_log;
 mod lock_token;
+mod logs;
 mod metrics;
 mod mixed;
 mod money;

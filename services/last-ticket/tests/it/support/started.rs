@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::program::READY_WITHIN;
@@ -13,12 +13,18 @@ use super::program::READY_WITHIN;
 pub(crate) struct Started {
     pub(crate) message: String,
     child: Child,
+    stderr: BufReader<ChildStderr>,
     _stdout: Lines<BufReader<ChildStdout>>,
 }
 
 impl Started {
+    /// Starts a shop that logs only the warnings of its front door.
     pub(crate) async fn with(command: &mut Command) -> Self {
-        command.env("RUST_LOG", "boxoffice=warn").stdout(Stdio::piped()).stderr(Stdio::piped());
+        Self::as_it_is(command.env("RUST_LOG", "off,boxoffice=warn")).await
+    }
+
+    pub(crate) async fn as_it_is(command: &mut Command) -> Self {
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut message = String::new();
@@ -28,7 +34,8 @@ impl Started {
                 None => panic!("no start: {:?}", child.wait_with_output().await),
             }
         }
-        Self { message, child, _stdout: stdout }
+        let stderr = BufReader::new(child.stderr.take().unwrap());
+        Self { message, child, stderr, _stdout: stdout }
     }
 
     /// Returns the rest of the line in which the start message has these words.
@@ -39,9 +46,9 @@ impl Started {
 
     /// Waits for a warning with these words, and returns all warnings up to it.
     pub(crate) async fn warnings_until(&mut self, words: &str) -> String {
-        let (mut stderr, mut all) = (BufReader::new(self.child.stderr.as_mut().unwrap()), String::new());
+        let mut all = String::new();
         while !all.contains(words) {
-            let read = timeout(READY_WITHIN, stderr.read_line(&mut all)).await;
+            let read = timeout(READY_WITHIN, self.stderr.read_line(&mut all)).await;
             assert!(matches!(read, Ok(Ok(1..))), "no {words} in {all}");
         }
         all
