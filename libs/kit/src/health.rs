@@ -17,17 +17,23 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tokio::{sync::oneshot, time::timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::{Peer, problem::Problem, shutdown};
 
 /// How long one check may take; a slower dependency counts as not ready.
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a check may continue after its request has been answered.
+const LATE_CHECK_MAX: Duration = Duration::from_secs(30);
+const TOO_LATE: &str = "no answer in time";
 /// The reason of an instance that has announced its stop. Its callers read this text.
 pub(crate) const STOPPING: &str = "it is stopping";
 
-/// What the answer of a ready instance says besides. Releases before 0.6 say neither.
+/// What an answer says besides. Releases before 0.6 say neither.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Remarks {
     pub(crate) service: Option<String>,
@@ -46,6 +52,26 @@ pub(crate) struct Checks {
 struct Check {
     name: &'static str,
     run: Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>,
+    /// The one run that may outlast its request.
+    lasting: Arc<Mutex<Option<AbortOnDropHandle<()>>>>,
+}
+
+impl Check {
+    /// Runs the check. If no earlier run is in progress, this one continues when the result is dropped.
+    ///
+    /// A new connection to a distant database can take longer than a request waits. If each run ended with its
+    /// request, that connection would never be complete. This way, the next run finds it open.
+    fn start(&self) -> BoxFuture<'static, Result<(), String>> {
+        let (checking, mut lasting) = ((self.run)(), self.lasting.lock());
+        if lasting.as_ref().is_some_and(|run| !run.is_finished()) {
+            return checking;
+        }
+        let (report, result) = oneshot::channel();
+        *lasting = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            _ = timeout(LATE_CHECK_MAX, async { report.send(checking.await) }).await;
+        })));
+        Box::pin(async { result.await.unwrap_or_else(|_| Err(TOO_LATE.to_owned())) })
+    }
 }
 
 impl Checks {
@@ -60,7 +86,7 @@ impl Checks {
             let checking = check(dependency.clone());
             Box::pin(async move { checking.await.map_err(|error| error.to_string()) })
         };
-        self.required.push(Check { name, run: Arc::new(run) });
+        self.required.push(Check { name, run: Arc::new(run), lasting: Arc::default() });
     }
 
     /// Runs all checks at the same time. Responds 200, or 503 with the failed ones.
@@ -68,8 +94,8 @@ impl Checks {
         let reached = join_all(self.peers.iter().map(Peer::reach));
         let results = join_all(self.required.iter().map(|check| async move {
             let started = Instant::now();
-            let result = tokio::time::timeout(CHECK_TIMEOUT, (check.run)()).await;
-            (check.name, result.unwrap_or_else(|_| Err("no answer in time".to_owned())), started.elapsed())
+            let result = timeout(CHECK_TIMEOUT, check.start()).await;
+            (check.name, result.unwrap_or_else(|_| Err(TOO_LATE.to_owned())), started.elapsed())
         }));
         let (results, reached) = tokio::join!(results, reached);
         let (mut checks, mut failed) = (Map::new(), Vec::new());
@@ -93,6 +119,7 @@ impl Checks {
         }
         Problem::busy("not-ready", Duration::from_secs(1))
             .detail(format!("not ready: {}", failed.join(", ")))
+            .with("service", service)
             .with("checks", checks)
             .into_response()
     }
@@ -101,5 +128,45 @@ impl Checks {
 impl fmt::Debug for Checks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.required.iter().map(|check| check.name)).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_that_takes_longer_than_a_check_is_completed() {
+        let mut checks = Checks::default();
+        checks.add("database", Arc::new(AtomicBool::new(false)), |is_connected| async move {
+            if !is_connected.load(Relaxed) {
+                tokio::time::sleep(CHECK_TIMEOUT * 5 / 2).await;
+                is_connected.store(true, Relaxed);
+            }
+            Ok::<_, String>(())
+        });
+        let mut statuses = Vec::new();
+        for _ in 0..4 {
+            statuses.push(checks.run("demo").await.status().as_u16());
+        }
+        assert_eq!(statuses, [503, 503, 503, 200]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_dependency_keeps_one_run_at_most_and_none_after_the_service_has_ended() {
+        let (mut checks, dependency) = (Checks::default(), Arc::new(()));
+        checks.add("database", dependency.clone(), |in_use| async move {
+            let _in_use = in_use;
+            std::future::pending::<Result<(), String>>().await
+        });
+        for _ in 0..5 {
+            checks.run("demo").await;
+        }
+        assert_eq!(Arc::strong_count(&dependency), 3, "the test, the check and one run");
+        drop(checks);
+        tokio::task::yield_now().await;
+        assert_eq!(Arc::strong_count(&dependency), 1);
     }
 }

@@ -162,6 +162,14 @@ impl Peer {
         Ok(Self { inner: Arc::new(inner) })
     }
 
+    /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that leads to
+    /// another one is skipped, and reported in the log and at `/readyz`.
+    #[must_use]
+    pub fn only_to(self, service: &'static str) -> Self {
+        self.inner.instances.expect(service);
+        self
+    }
+
     /// The base URLs as they were configured, without a slash at the end.
     pub fn base_urls(&self) -> &[String] {
         self.inner.instances.configured_urls()

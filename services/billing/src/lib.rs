@@ -62,7 +62,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
-    let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TRY)?;
+    let gateway =
+        Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TRY)?.only_to("gateway");
     let guards = locks.guards(&service.instance);
     guards.require_one_cluster(&db, None).await?;
     let payments = Payments {

@@ -56,7 +56,8 @@ impl Upstream {
         authorization: Option<HeaderValue>,
         timeout: Duration,
     ) -> anyhow::Result<Self> {
-        let peer = Peer::checked_by_caller(http, name, urls, OWN_CALL_TIMEOUT)?;
+        let service = if name == "lock-cluster" { "lock-node" } else { name };
+        let peer = Peer::checked_by_caller(http, name, urls, OWN_CALL_TIMEOUT)?.only_to(service);
         for url in peer.base_urls().iter().filter(|url| !is_dns_url(url)) {
             ensure!(Url::parse(url)?.path() == "/", "{url} has a path; a base URL is http://host:port");
         }

@@ -65,8 +65,9 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
     let (http, guards) = (http_client(), config.locks.guards(&service.instance));
     Ok(Checkout {
         store: Store::open(&service.database_url, driving).await?,
-        inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?,
-        billing: Peer::new(&http, "billing", &config.billing_urls, config.call_timeout)?,
+        inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?
+            .only_to("inventory"),
+        billing: Peer::new(&http, "billing", &config.billing_urls, config.call_timeout)?.only_to("billing"),
         sold_out: SoldOut::default(),
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),

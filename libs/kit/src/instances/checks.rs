@@ -9,7 +9,7 @@ use http::Response;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::instance::Known;
+use super::instance::{Known, wrong_url};
 use super::{Instance, Status};
 use crate::health::{CHECK_TIMEOUT, Remarks, STOPPING};
 use crate::input::without_password;
@@ -67,7 +67,7 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
 pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
     let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
         Ok(response) => match serde_json::from_slice(response.body()).unwrap_or_default() {
-            Remarks { service: Some(other), .. } if other != service => format!("it is {other}"),
+            Remarks { service: Some(other), .. } if other != service => wrong_url(&other),
             _ if response.status().is_success() => return Ok(()),
             _ => format!("it responded {}", response.status()),
         },
@@ -75,6 +75,17 @@ pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Cl
         Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
     };
     Err(format!("{}: {why}", without_password(instance.url())))
+}
+
+/// Fails if another service is at the URL of the instance. Before its first check, `/healthz` says that.
+pub(super) async fn ensure_right_url(instance: &Instance, http: &reqwest::Client) -> Result<(), String> {
+    let why = if instance.was_checked() {
+        instance.why_wrong()
+    } else {
+        let response = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await.ok();
+        response.and_then(|response| instance.why_wrong_by(&serde_json::from_slice(response.body()).ok()?))
+    };
+    why.map_or(Ok(()), |why| Err(format!("{}: {why}", without_password(instance.url()))))
 }
 
 fn read(response: &Response<Bytes>) -> (Status, Option<String>) {

@@ -1,18 +1,19 @@
 //! [`Instance`]: one instance of another service, and how a request reaches it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::health::{Health, Status};
-use crate::identity::{EXPECTED_RUN, Identity};
+use crate::health::Remarks;
+use crate::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 use crate::input;
 use crate::outgoing::{NoResponse, Outgoing};
 
@@ -22,6 +23,8 @@ pub struct Instance {
     url: String,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
+    /// The service that the URL of a fixed list must lead to.
+    pub(super) service: OnceLock<&'static str>,
     health: Mutex<Health>,
     /// Wakes the requests that wait for a response.
     given_up: Notify,
@@ -43,6 +46,7 @@ impl Instance {
         Self {
             url,
             identity,
+            service: OnceLock::new(),
             health: Health::new(status, Instant::now()).into(),
             given_up: Notify::new(),
             misses: AtomicU32::new(0),
@@ -74,18 +78,38 @@ impl Instance {
     pub fn hindrance(&self, service: &str) -> Option<String> {
         let remarks = &self.health.lock().remarks;
         match &remarks.service {
-            Some(other) if other != service => Some(format!("it is {other}, so this URL is wrong")),
+            Some(other) if other != service => Some(wrong_url(other)),
             _ => remarks.cannot_reach.as_ref().map(|peer| format!("it cannot reach {peer}")),
         }
     }
 
+    /// Says which other service has answered at this URL. Returns nothing for the right one, and if that is unknown.
+    pub fn why_wrong(&self) -> Option<String> {
+        self.why_wrong_by(&self.health.lock().remarks)
+    }
+
+    pub(super) fn why_wrong_by(&self, remarks: &Remarks) -> Option<String> {
+        let (found, expected) = (remarks.service.as_deref()?, *self.service.get()?);
+        (found != expected).then(|| wrong_url(found))
+    }
+
+    pub(super) fn was_checked(&self) -> bool {
+        self.health.lock().was_checked
+    }
+
     pub(super) fn change_health(&self, change: impl FnOnce(&mut Health)) {
         let mut health = self.health.lock();
-        let from = health.status;
+        let (from, was_wrong) = (health.status, self.why_wrong_by(&health.remarks).is_some());
         change(&mut health);
-        if health.status != from {
-            let (url, to, detail) = (input::without_password(&self.url), health.status, &health.reason);
-            tracing::info!(%url, ?from, ?to, detail, "the health of an instance changed");
+        let url = || input::without_password(&self.url);
+        if let Some(why) = self.why_wrong_by(&health.remarks) {
+            if !was_wrong {
+                tracing::warn!(url = url(), expected = self.service.get(), "{why}");
+            }
+            (health.status, health.reason) = (Status::Unreachable, Some(why));
+        } else if health.status != from {
+            let (to, detail) = (health.status, &health.reason);
+            tracing::info!(url = url(), ?from, ?to, detail, "the health of an instance changed");
         }
     }
 
@@ -138,9 +162,34 @@ impl Instance {
         request: &Outgoing,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let Some(identity) = &self.identity else { return request.send(http, &self.url, limit).await };
-        let result = timeout(limit, self.send_to_run(http, request.clone(), identity.run_id)).await;
-        result.unwrap_or(Err(NoResponse::Timeout))
+        match (&self.identity, self.service.get()) {
+            (Some(identity), _) => {
+                let result = timeout(limit, self.send_to_run(http, request.clone(), identity.run_id)).await;
+                result.unwrap_or(Err(NoResponse::Timeout))
+            }
+            (None, Some(service)) => self.send_to_service(http, request.clone(), service, limit).await,
+            (None, None) => request.send(http, &self.url, limit).await,
+        }
+    }
+
+    async fn send_to_service(
+        &self,
+        http: &reqwest::Client,
+        mut request: Outgoing,
+        service: &'static str,
+        limit: Duration,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        request.headers.insert(EXPECTED_SERVICE, HeaderValue::from_static(service));
+        let response = request.send(http, &self.url, limit).await?;
+        if response.status() == StatusCode::MISDIRECTED_REQUEST
+            && let Ok(remarks) = serde_json::from_slice(response.body())
+            && let Some(why) = self.why_wrong_by(&remarks)
+        {
+            self.change_health(|health| health.remarks = remarks);
+            // That service has not executed the request, so the next instance can get it.
+            return Err(NoResponse::NotSent(format!("{}: {why}", input::without_password(&self.url))));
+        }
+        Ok(response)
     }
 
     async fn send_to_run(
@@ -164,6 +213,10 @@ impl Instance {
             Some(result) => result,
         }
     }
+}
+
+pub(super) fn wrong_url(found: &str) -> String {
+    format!("it is {found}, so this URL is wrong")
 }
 
 /// The instances of a service that are known now.

@@ -25,7 +25,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
-use futures::future::select_ok;
+use futures::future::{select_ok, try_join_all};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -98,13 +98,24 @@ impl Instances {
         checks::check_where(&self.list(), http, |_| true).await;
     }
 
-    /// Succeeds as soon as one instance says that it belongs to `service`. Changes no [`Status`].
+    /// Makes the instances of a fixed list refuse requests unless they belong to `service`. The search by DNS
+    /// finds only such instances.
+    pub(crate) fn expect(&self, service: &'static str) {
+        self.list().iter().for_each(|instance| _ = instance.service.set(service));
+    }
+
+    /// Succeeds if one instance says that it belongs to `service`, and no URL leads to another service. Changes no
+    /// [`Status`].
     pub(crate) async fn reach(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
         let all = self.list();
         if all.is_empty() {
             return Err(self.why_none().unwrap_or_default());
         }
-        select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http)))).await.map(drop)
+        let one = select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http))));
+        // A single URL gets no checks, and `one` finds out if it is wrong.
+        let listed = all.iter().filter(|instance| all.len() > 1 && instance.service.get().is_some());
+        let each = try_join_all(listed.map(|instance| checks::ensure_right_url(instance, http)));
+        tokio::try_join!(each, one).map(drop)
     }
 
     pub(crate) fn configured_urls(&self) -> &[String] {

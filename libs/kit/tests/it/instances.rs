@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
+use axum::routing::put;
 use axum::{Json, Router};
 use service_kit::instances::Status;
-use service_kit::{CallError, Hosts, Peer, http_client};
+use service_kit::{CallError, Hosts, HttpService, Peer, http_client};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::WITHIN;
+use crate::support::{WITHIN, both_ways, service, start_with};
 
 /// No test ends by this timeout.
 const NEVER: Duration = Duration::from_secs(3600);
@@ -143,4 +144,27 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
     };
     let both = async { tokio::join!(without_choice, with_choice) };
     tokio::time::timeout(Duration::from_secs(120), both).await.expect("a call still waits");
+}
+
+#[tokio::test]
+async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
+    let work = |answer: usize| Router::new().route("/work", put(async move || Json(answer)));
+    let (right, wrong) =
+        (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
+    for wrong_url in both_ways(&wrong) {
+        let peer_of = |urls: &[String]| {
+            Peer::checked_by_caller(&http_client(), "demo", urls, NEVER).unwrap().only_to("demo")
+        };
+        let (peer, why) =
+            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is other"));
+        let caller = start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
+        let remark = async || testkit::send(http_client().get(format!("{}/readyz", caller.url))).await.text;
+        assert!(remark().await.contains(&why), "before any check");
+        assert_eq!(shares(&peer).await, [6, 0]);
+        check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
+        assert!(remark().await.contains(&why), "after a check");
+
+        let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
+        assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");
+    }
 }

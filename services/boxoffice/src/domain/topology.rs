@@ -22,7 +22,7 @@ pub(crate) enum Health {
     Up,
     /// Running, but not ready.
     Unready,
-    /// Refuses connections.
+    /// Refuses connections, or is another service.
     Down,
 }
 
@@ -38,6 +38,9 @@ pub(crate) struct InstanceView {
     /// Why the instance is not up, or why it cannot sell although it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) detail: Option<String>,
+    /// Whether the URL is wrong. `detail` says so, too.
+    #[serde(skip)]
+    pub(crate) is_other_service: bool,
 }
 
 /// A service and its instances.
@@ -144,6 +147,16 @@ impl Topology {
             })
         });
         missing.extend(hindered);
+        // The other instances sell. But the shop would stop with the first of them that fails.
+        let instances =
+            self.services.iter().flat_map(|it| it.instances.iter().map(|of| (it.name.as_str(), of)));
+        let members = self.cluster.nodes.iter().map(|node| ("a member of the lock cluster", &node.instance));
+        let wrong = instances.chain(members).filter(|(_, instance)| instance.is_other_service);
+        missing.extend(
+            wrong.filter_map(|(name, it)| {
+                Some(format!("{name} is not at {}: {}", it.url, it.detail.as_ref()?))
+            }),
+        );
         let statuses = self.cluster.nodes.iter().filter_map(|node| node.status.as_ref());
         if statuses.filter_map(|status| status.cluster_id).collect::<BTreeSet<_>>().len() > 1 {
             missing.push("the lock URLs name members of different clusters".to_owned());
@@ -184,7 +197,13 @@ mod tests {
         });
         let status = serde_json::from_value(status).expect("a status");
         NodeView {
-            instance: InstanceView { url, instance: None, health: Health::Up, detail: None },
+            instance: InstanceView {
+                url,
+                instance: None,
+                health: Health::Up,
+                detail: None,
+                is_other_service: false,
+            },
             status,
             hosted_by: None,
         }
@@ -202,7 +221,13 @@ mod tests {
 
     #[test]
     fn a_service_with_one_instance_left_still_sells() {
-        let instance = |health| InstanceView { url: "u".into(), instance: None, health, detail: None };
+        let instance = |health| InstanceView {
+            url: "u".into(),
+            instance: None,
+            health,
+            detail: None,
+            is_other_service: false,
+        };
         let service = |healths: &[Health]| ServiceView {
             name: "inventory".into(),
             instances: healths.iter().copied().map(instance).collect(),
@@ -226,7 +251,13 @@ mod tests {
                 node.status.as_mut().expect("a status").cluster_id =
                     id.map(|id| format!("{id:032}").parse().expect("an id"));
             }
-            let up = InstanceView { url: "u".into(), instance: None, health: Health::Up, detail: None };
+            let up = InstanceView {
+                url: "u".into(),
+                instance: None,
+                health: Health::Up,
+                detail: None,
+                is_other_service: false,
+            };
             let services = vec![ServiceView { name: "billing".into(), instances: vec![up], detail: None }];
             assert_eq!(Topology { services, cluster: ClusterView::of(nodes) }.missing().len(), missing);
         }

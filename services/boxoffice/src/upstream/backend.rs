@@ -76,7 +76,8 @@ impl Backend {
             Status::Unreachable => Health::Down,
         };
         let instance = self.instance.name().map(str::to_owned);
-        InstanceView { url: self.url().to_owned(), instance, health, detail: self.instance.reason() }
+        let (detail, is_other_service) = (self.instance.reason(), self.instance.why_wrong().is_some());
+        InstanceView { url: self.url().to_owned(), instance, health, detail, is_other_service }
     }
 
     /// The same for an instance of `service`. It also says why an instance that is up cannot sell.

@@ -1,7 +1,9 @@
 //! Services as separate programs: their members of the lock cluster, and their threads.
 
+use reqwest::Method;
 use testkit::eventually;
 
+use crate::support::door::{Reply, cart, send};
 use crate::support::program::READY_WITHIN;
 use crate::support::programs::{HOSTS, Programs, Wiring};
 
@@ -31,13 +33,42 @@ async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
     let mut programs = Programs::start(Wiring::Embedded).await;
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let (unused, billing) = (url(testkit::free_ports(1)[0]), url(programs.door.ports().billing[0]));
-    for (name, flag, wrong, why) in [
+    let right_and_billing = |right: u16| format!("{},{billing}", url(right));
+    let ports = programs.door.ports();
+    let (half_inventory, half_checkout) =
+        (right_and_billing(ports.inventory[0]), right_and_billing(ports.checkout[1]));
+    let (is_billing, event) = (format!("{billing}: it is billing, so this URL is wrong"), "half-wrong");
+    programs.door.event(event, 100).await;
+    for (case, (name, flag, wrong, why)) in [
+        (("checkout", 2), "--inventory-urls", &half_inventory, is_billing.as_str()),
+        (("boxoffice", 1), "--checkout-urls", &half_checkout, is_billing.as_str()),
         (("checkout", 2), "--inventory-urls", &unused, "it cannot reach inventory"),
         (("checkout", 2), "--inventory-urls", &billing, "it is billing"),
         (("billing", 2), "--gateway-urls", &unused, "it cannot reach gateway"),
         (("boxoffice", 1), "--checkout-urls", &billing, "it is billing, so this URL is wrong"),
-    ] {
+    ]
+    .into_iter()
+    .enumerate()
+    {
         programs.restart_with(name, flag, wrong).await;
+        // With one right URL, each buyer gets a ticket, also before the first check of the instances.
+        let port = if name.0 == "checkout" {
+            programs.door.ports().checkout[1]
+        } else {
+            programs.door.ports().front_door
+        };
+        for buyer in (0..8).filter(|_| wrong.contains(',')) {
+            let buy = || {
+                programs.door.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k")
+            };
+            let order = cart(&format!("buyer-{case}-{buyer}"), "card_ok", &[event]);
+            // A new instance may still lack its lock session.
+            let is_final = |reply: &Reply| reply.status != 503 && reply.status != 202 && reply.status != 409;
+            let reply = eventually(READY_WITHIN, "an answer", async || {
+                Some(send(buy().json(&order)).await).filter(is_final)
+            });
+            reply.await.is(201);
+        }
         eventually(READY_WITHIN, why, async || {
             let answer = programs.door.get("/readyz").await;
             (answer.status == 503 && answer.body["checks"]["suite"]["detail"].as_str()?.contains(why))

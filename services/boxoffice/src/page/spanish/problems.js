@@ -14,6 +14,7 @@ export const PROBLEMS = {
   "method-not-allowed": "Esta dirección no admite ese método.",
   "body-too-large": "La petición es demasiado grande.",
   "unsupported-media-type": "La petición debe ser JSON.",
+  "wrong-service": "Una dirección de la tienda lleva a otro servicio. No se hizo nada.",
   "wrong-instance": `La petición era para otra instancia. ${RETRY}`,
   "unknown-host": "La tienda no conoce este nombre de servidor. Añádelo con --allowed-hosts.",
   "internal": "El servicio tuvo un error inesperado. Su registro tiene la causa.",
