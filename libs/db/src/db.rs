@@ -63,7 +63,9 @@ impl Db {
     pub async fn check(url: &str, migrations: Migrations) -> anyhow::Result<()> {
         let url = &with_scheme_if_server(url.trim());
         let checked = match engine_of(url)? {
-            Engine::Sqlite => SqliteDb::check(url, migrations.sqlite).await,
+            Engine::Sqlite => {
+                SqliteDb::check(url, migrations.sqlite).await.map_err(|why| SqliteDb::explain(url, why))
+            }
             Engine::Postgres => PostgresDb::check(url, migrations.postgres).await,
         };
         checked.with_context(|| cannot_open(url))
@@ -238,7 +240,10 @@ impl Db {
 fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyhow::Result<Inner>> {
     Box::pin(async move {
         Ok(match engine {
-            Engine::Sqlite => Inner::Sqlite(Arc::new(SqliteDb::open(url, migrations.sqlite).await?)),
+            Engine::Sqlite => {
+                let opened = SqliteDb::open(url, migrations.sqlite).await;
+                Inner::Sqlite(Arc::new(opened.map_err(|why| SqliteDb::explain(url, why))?))
+            }
             Engine::Postgres => Inner::Postgres(Arc::new(PostgresDb::open(url, migrations.postgres).await?)),
         })
     })

@@ -16,7 +16,7 @@ pub async fn wait(url: &str, within: Duration) -> anyhow::Result<()> {
     loop {
         let missing = match http.get(format!("{url}/readyz")).timeout(within).send().await {
             Ok(answer) if answer.status().is_success() => return Ok(()),
-            Ok(answer) => answer.text().await.unwrap_or_default(),
+            Ok(answer) => reason(answer.text().await.unwrap_or_default()),
             Err(error) => error.to_string(),
         };
         if Instant::now() >= until {
@@ -24,4 +24,13 @@ pub async fn wait(url: &str, within: Duration) -> anyhow::Result<()> {
         }
         tokio::time::sleep(EVERY).await;
     }
+}
+
+/// Returns the words of the failed checks in an answer of `/readyz`, or the whole answer if it has none.
+fn reason(answer: String) -> String {
+    let json: serde_json::Value = serde_json::from_str(&answer).unwrap_or_default();
+    let checks = json["checks"].as_object().into_iter().flatten();
+    let failed: Vec<_> =
+        checks.filter_map(|(name, check)| Some(format!("{name}: {}", check["detail"].as_str()?))).collect();
+    if failed.is_empty() { answer } else { failed.join("; ") }
 }

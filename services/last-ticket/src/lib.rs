@@ -48,6 +48,8 @@ use crate::own_thread::OwnThread;
 
 /// How long a start may take until a purchase would succeed. Most of it is the election of the lock cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
+/// After this time, the start says what it waits for.
+const USUALLY_READY_WITHIN: Duration = Duration::from_secs(2);
 
 /// A running shop.
 #[derive(Debug)]
@@ -170,15 +172,30 @@ impl Shop {
             for node in nodes {
                 ready::wait(&format!("http://{}", node.client_addr), READY_WITHIN).await?;
             }
-            let ready = ready::wait(&self.front_door(), READY_WITHIN).await;
-            // The front door only knows which service is not ready. That service knows why.
-            for (name, service) in self.services.iter().filter(|_| ready.is_err()) {
-                let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
-                why.with_context(|| format!("{name} is not ready"))?;
+            if ready::wait(&self.front_door(), USUALLY_READY_WITHIN).await.is_ok() {
+                return Ok(());
             }
-            ready
+            if let Err(why) = self.ask_services().await {
+                tracing::warn!(
+                    "the shop cannot sell yet, and waits up to {} s: {why:#}",
+                    READY_WITHIN.as_secs()
+                );
+            }
+            match ready::wait(&self.front_door(), READY_WITHIN).await {
+                Ok(()) => Ok(()),
+                Err(why) => self.ask_services().await.and(Err(why)),
+            }
         };
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
+    }
+
+    /// Fails with the reason of the first service that is not ready. The front door only knows which one that is.
+    async fn ask_services(&self) -> anyhow::Result<()> {
+        for (name, service) in &self.services {
+            let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
+            why.with_context(|| format!("{name} is not ready"))?;
+        }
+        Ok(())
     }
 
     /// Starts a thread with its own runtime.

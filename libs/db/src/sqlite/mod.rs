@@ -94,6 +94,16 @@ impl SqliteDb {
         Ok(Self { path, readers, shared: Mutex::new(Some(shared)) })
     }
 
+    /// Adds to an error of the start that the disk is full, if it is. SQLite may only say "disk I/O error".
+    pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
+        match absolute_path_of(url).map(|path| room::check(&path, false)) {
+            Ok(Err(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
+                error.context("its disk is full")
+            }
+            _ => error,
+        }
+    }
+
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
         let path = absolute_path_of(url)?;
         // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file then.

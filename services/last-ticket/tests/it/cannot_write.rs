@@ -1,13 +1,16 @@
 //! A shop whose databases do not accept writes says that nothing was done, and is not ready until they do.
 
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::json;
 use testkit::{Program, eventually};
 use ticketing_types::EventId;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
+use tokio::time::timeout;
 
 use crate::support::door::{assert_kept, send};
 use crate::support::{AllInOne, Door, Reply, free_ports, program};
@@ -120,6 +123,34 @@ async fn on_a_full_disk_nothing_is_done_and_no_part_is_ready() {
     };
     let empty = async || std::fs::remove_file(&filler).unwrap();
     pauses(&Door::at(&ports), "full", &["raft", "atomic"], fill, empty).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_on_a_disk_with_too_little_room_says_so() {
+    // The shop runs once, so that its files exist. Then the disk is filled, except for so many KiB.
+    const START: &str = r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done
+        mkfifo "$0-output"; "$@" >"$0-output" 2>/dev/null & exec 3<"$0-output"; read ready <&3; kill $!; wait
+        head -c ${ROOM}K /dev/zero >"$0/room"; cat /dev/zero >"$0/filler" 2>/dev/null; rm "$0/room"; exec "$@""#;
+    let cases =
+        [("0", "its disk is full"), ("240", "the shop cannot sell yet")].map(async |(room, words)| {
+            let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
+            let data = dir.path().join("data");
+            std::fs::create_dir(&data).unwrap();
+            if !with_a_small_disk(&data, "true").output().await.is_ok_and(|mounted| mounted.status.success())
+            {
+                return testkit::skip_on_this_system("a namespace in which it can mount a file system");
+            }
+            let (mut command, roomy) = (with_a_small_disk(&data, START), program::command(&data, &ports));
+            command.arg(roomy.as_std().get_program()).args(roomy.as_std().get_args()).env("ROOM", room);
+            let mut shop = command.stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            let (mut log, mut seen) = (BufReader::new(shop.stderr.take().unwrap()), String::new());
+            while !seen.contains(words) {
+                let read = timeout(2 * program::READY_WITHIN, log.read_line(&mut seen)).await;
+                assert!(matches!(read, Ok(Ok(1..))), "no {words:?} in {seen}");
+            }
+            assert!(seen.lines().last().unwrap().contains("its disk"), "{seen}");
+        });
+    futures::future::join_all(cases).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
