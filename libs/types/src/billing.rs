@@ -7,6 +7,10 @@ use utoipa::ToSchema;
 pub use crate::strategy::Card;
 use crate::{Buyer, Money, PaymentId, RefundId};
 
+/// How the `detail` of `payment-unknown` begins if the card gateway has refused a call that it should accept. Billing
+/// repeats the call, but it may succeed only after a person has acted. Checkout reads this text.
+pub const GATEWAY_HAS_REFUSED: &str = "the card gateway has refused";
+
 /// `PUT /v1/payments/{id}`: reserves money on a card.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuthorizePayment {

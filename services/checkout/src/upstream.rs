@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use service_kit::peer::Call;
 use service_kit::{CallError, Peer};
-use ticketing_types::billing::{AuthorizePayment, PaymentIds, PaymentView, RefundPayment, RefundView};
+use ticketing_types::billing::{
+    AuthorizePayment, GATEWAY_HAS_REFUSED, PaymentIds, PaymentView, RefundPayment, RefundView,
+};
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::{CallContext, ChargeStrategy, PaymentId, PurchaseId};
 
@@ -21,16 +23,24 @@ pub(crate) enum Refusal {
     HoldEnded,
     HoldConfirmed,
     PaymentVoided,
+    /// The answer is not about the request, but about its address. Another program may be there.
+    Misrouted,
+    /// Billing could not do it, because the card gateway has refused. Billing itself will try again.
+    ByGateway,
     Other,
 }
 
 impl Refusal {
     pub(crate) fn of(error: &CallError) -> Option<Self> {
+        if matches!(error, CallError::Unknown { reason, .. } if reason.contains(GATEWAY_HAS_REFUSED)) {
+            return Some(Self::ByGateway);
+        }
         matches!(error, CallError::Refused { .. }).then(|| match error.slug() {
             "stale-fencing-token" => Self::LockLost,
             "hold-expired" | "hold-closed" | "hold-not-found" => Self::HoldEnded,
             "hold-confirmed" => Self::HoldConfirmed,
             "payment-voided" => Self::PaymentVoided,
+            "not-found" | "method-not-allowed" | "unknown-host" | "unspecified" => Self::Misrouted,
             _ => Self::Other,
         })
     }

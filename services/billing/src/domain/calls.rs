@@ -55,7 +55,7 @@ impl Request {
             Err(Failure::ReferenceClosed) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            Err(_) => self.record_failure(row, Status::Authorizing, PaymentError::Unknown).await,
+            Err(other) => self.record_failure(row, Status::Authorizing, other.undecided(&self.id)).await,
         };
         // An injected error replaces only the answer: the record stays.
         injected?;
@@ -74,13 +74,9 @@ impl Request {
             Err(Failure::AuthorizationVoided) => {
                 self.record_failure(row, Status::Voided, PaymentError::Voided).await
             }
-            // The authorization must exist, because the gateway has issued it. So the gateway has read
-            // from a database that is behind. Try again later: giving up would revoke sold tickets.
-            Err(Failure::AuthorizationNotFound) => {
-                tracing::warn!(payment.id = %self.id, "the card gateway does not find its authorization; the capture is repeated");
-                self.record_failure(row, Status::Capturing, PaymentError::Unknown).await
-            }
-            Err(_) => self.record_failure(row, Status::Capturing, PaymentError::Unknown).await,
+            // Also if the gateway does not find the authorization. Its database may only be behind, and giving up
+            // would revoke sold tickets.
+            Err(other) => self.record_failure(row, Status::Capturing, other.undecided(&self.id)).await,
         };
         injected?;
         recorded
@@ -101,7 +97,7 @@ impl Request {
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }
-            Err(_) => self.record_failure(row, Status::Voiding, PaymentError::Unknown).await,
+            Err(other) => self.record_failure(row, Status::Voiding, other.undecided(&self.id)).await,
         }
     }
 

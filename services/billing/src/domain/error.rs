@@ -2,6 +2,7 @@
 
 use guard::GuardError;
 use service_kit::Problem;
+use ticketing_types::billing::GATEWAY_HAS_REFUSED;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PaymentError {
@@ -27,6 +28,8 @@ pub(crate) enum PaymentError {
     InProgress,
     #[error("the card gateway has not answered; the payment may have been executed")]
     Unknown,
+    #[error("{GATEWAY_HAS_REFUSED}: {0}")]
+    GatewayRefused(String),
     #[error(transparent)]
     Guard(#[from] GuardError),
     /// The card gateway may have been called, by this request or by an earlier try. `?` makes this

@@ -15,6 +15,7 @@ use service_kit::{Attempts, CallError};
 use ticketing_types::gateway::LedgerEntry;
 use ticketing_types::{CallContext, PaymentId};
 
+use super::error::PaymentError;
 use super::{Payments, claim};
 
 /// The timeout of a short try. Tests can set another one, in `Payments::gateway_timeout`.
@@ -27,30 +28,53 @@ const TIME_TO_RECORD: Duration = Duration::from_secs(1);
 const TRIES_MAX: u32 = 4;
 
 /// Why a call to the gateway has not succeeded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
+    #[error("the card was declined")]
     Declined,
+    #[error("its key was used for another request")]
     KeyReused,
+    #[error("the payment was voided")]
     ReferenceClosed,
+    #[error("the authorization was voided")]
     AuthorizationVoided,
-    AuthorizationNotFound,
+    #[error("the money was already captured")]
     AlreadyCaptured,
+    #[error("less money is left")]
     OverRefund,
-    /// No answer, or one that billing does not know. The gateway may have executed the call.
+    /// A refusal for which billing has no rule, with the gateway's own words.
+    #[error("{0}")]
+    Refused(String),
+    /// No answer. The gateway may have executed the call.
+    #[error("no answer")]
     Unknown,
 }
 
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
-        match error.slug() {
+        let CallError::Refused { problem, .. } = error else { return Self::Unknown };
+        match problem.slug.as_ref() {
             "card-declined" => Self::Declined,
             "key-reused" => Self::KeyReused,
             "reference-closed" => Self::ReferenceClosed,
             "authorization-voided" => Self::AuthorizationVoided,
-            "authorization-not-found" => Self::AuthorizationNotFound,
             "already-captured" => Self::AlreadyCaptured,
             "over-refund" => Self::OverRefund,
-            _ => Self::Unknown,
+            _ => Self::Refused(problem.to_string()),
+        }
+    }
+}
+
+impl Failure {
+    /// Returns the error for a failure that decides nothing, so that the call is repeated later. The caller learns of
+    /// a refusal, because it may last until a person acts: for example, the gateway has lost its authorization.
+    pub(super) fn undecided(self, id: &PaymentId) -> PaymentError {
+        match self {
+            Self::Unknown => PaymentError::Unknown,
+            refusal => {
+                tracing::warn!(payment.id = %id, %refusal, "the card gateway has refused a call, which is repeated");
+                PaymentError::GatewayRefused(refusal.to_string())
+            }
         }
     }
 }

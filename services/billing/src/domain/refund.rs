@@ -99,7 +99,7 @@ impl Payments {
                 Err(PaymentError::OverRefund { refundable_minor })
             }
             Err(Failure::KeyReused) => Err(PaymentError::RefundMismatch),
-            Err(_) => Err(PaymentError::Unknown),
+            Err(other) => Err(other.undecided(&refund.payment_id)),
         }
     }
 }

@@ -19,6 +19,7 @@ fn answered() -> Vec<Problem> {
         PaymentError::OverRefund { refundable_minor: 1 },
         PaymentError::InProgress,
         PaymentError::Unknown,
+        PaymentError::GatewayRefused(String::new()),
         GuardError::WaitTimeout.into(),
         GuardError::LockRefused.into(),
         PaymentError::Database(sqlx::Error::PoolTimedOut),

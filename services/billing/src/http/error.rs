@@ -24,7 +24,10 @@ impl From<PaymentError> for Problem {
                 return problem.detail(detail).with("refundable", refundable_minor);
             }
             PaymentError::InProgress => (StatusCode::SERVICE_UNAVAILABLE, "payment-in-progress"),
-            PaymentError::Unknown => (StatusCode::SERVICE_UNAVAILABLE, "payment-unknown"),
+            // A refusal is not final either, because the worker repeats the call.
+            PaymentError::Unknown | PaymentError::GatewayRefused(_) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "payment-unknown")
+            }
             PaymentError::Guard(error) => return error.into(),
             PaymentError::Database(error) => return service_db::problem_after_effect(&error),
             PaymentError::NothingDone(error) => return service_db::problem(&error),

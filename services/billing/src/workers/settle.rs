@@ -71,7 +71,9 @@ impl Settler {
         let postponed = Utc::now()..recent.end + PAUSE_MAX;
         for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
             match self.payments.settle_refund(&CallContext::default(), refund.clone()).await {
-                Err(PaymentError::Unknown | PaymentError::RefundMismatch) => {
+                Err(
+                    PaymentError::Unknown | PaymentError::RefundMismatch | PaymentError::GatewayRefused(_),
+                ) => {
                     let pause = pause_after(refund.tries.unsigned_abs() + 1, self.stale_after, PAUSE_MAX);
                     self.payments.store.postpone_refund(&refund, Utc::now() + pause).await?;
                     return Err(PaymentError::Unknown);

@@ -8,10 +8,11 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use guard::{ClientConnection, fence};
 use service_db::is_outcome_unknown;
 use ticketing_types::checkout::PurchaseView;
-use ticketing_types::{CallContext, PurchaseId};
+use ticketing_types::{Buyer, CallContext, PurchaseId};
 use tokio::time::{timeout, timeout_at};
 
 use super::begin::Begun;
@@ -168,6 +169,17 @@ impl Checkout {
             Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
             None => Bought::InProgress(Box::new(self.announce(purchase).await?.view())),
         })
+    }
+
+    /// Returns the newest purchases, of one buyer or of all. Leaves out one whose id might not stay valid.
+    pub(crate) async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
+        let listed = self.store.list(buyer, limit).await?.into_iter().map(|purchase| async {
+            match purchase.answer_status {
+                Some(_) => Some(purchase),
+                None => self.announce(purchase).await.ok(),
+            }
+        });
+        Ok(join_all(listed).await.into_iter().flatten().collect())
     }
 
     /// Makes sure that an unfinished purchase is never deleted, before the buyer gets its id.

@@ -158,15 +158,23 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
             "lock-unavailable",
             "the lock was lost during each try; no seats were held",
         )),
+        // Nothing was done, and it is not the buyer's fault. The next try can go to another instance.
+        (State::PlacingHold | State::Authorizing, Some(Refusal::Misrouted)) => {
+            tracing::warn!(%error, "a URL does not lead to its service");
+            let name = if purchase.saga.state() == State::PlacingHold { "inventory" } else { "billing" };
+            Outcome::Busy(Rejection::new(&format!("{name}-unavailable"), &error.to_string()))
+        }
         // These are decisions of the service about this step, which the saga must follow.
-        (State::PlacingHold | State::Authorizing, Some(_))
-        | (State::ConfirmingHold, Some(Refusal::HoldEnded))
+        (State::PlacingHold | State::Authorizing, Some(refusal)) if refusal != Refusal::ByGateway => {
+            Outcome::Rejected(rejection(error))
+        }
+        (State::ConfirmingHold, Some(Refusal::HoldEnded))
         | (State::ReleasingHold, Some(Refusal::HoldConfirmed))
         | (State::Capturing, Some(Refusal::PaymentVoided)) => Outcome::Rejected(rejection(error)),
         // Any other one, such as a 404 from a wrong URL, does not say whether an earlier try has
         // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
         (step, Some(_)) => {
-            tracing::error!(%error, ?step, "a step was refused that cannot be refused");
+            tracing::error!(%error, ?step, purchase.id = %purchase.id, "a step was refused that cannot be refused");
             purchase.saga.obstacle =
                 Some(format!("the shop cannot continue until its operator acts: {error}"));
             Outcome::Unknown

@@ -71,6 +71,9 @@ pub(super) struct ListQuery {
 }
 
 /// List the newest purchases.
+///
+/// Each listed id stays valid. So a listed purchase that does not get its seats in time continues, and its buyer gets 202
+/// in place of 503.
 #[utoipa::path(
     get, path = "/v1/purchases", tag = "checkout", params(ListQuery),
     responses((status = 200, body = PurchaseList), (status = 400, description = "`invalid-request`"))
@@ -83,8 +86,7 @@ pub(super) async fn list(
     if !(1..=LIST_LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", "a limit is a whole number from 1 to 100"));
     }
-    let purchases =
-        checkout.store.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::Database)?;
+    let purchases = checkout.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::Database)?;
     let purchases = purchases.iter().map(|purchase| purchase.view()).collect();
     Ok(Json(PurchaseList { purchases }))
 }

@@ -136,6 +136,26 @@ for_each_engine! {
         shop.world.assert_at_rest();
     }
 
+    async fn the_id_of_a_purchase_that_was_listed_while_it_waited_stays_valid(db: TestDb) {
+        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = SOON).await;
+        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
+        let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
+        let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
+        testkit::eventually(SOON, "a hold that waits", is_waiting).await;
+        let listed = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
+        shop.world.go_on();
+        assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
+        shop.wait_for_status(listed.as_str().unwrap(), "completed").await;
+    }
+
+    async fn another_program_at_a_url_rejects_no_purchase(db: TestDb) {
+        let shop = Shop::open(db, 10).await;
+        shop.world.next(Call::PlaceHold, Trouble::Misrouted).next(Call::Authorize, Trouble::Misrouted);
+        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.outcome(), (503, "inventory-unavailable"));
+        assert_eq!(shop.buy("k-1", &order("ann", 1)).await.status, 201);
+        assert_eq!(shop.world.calls(Call::Authorize), 2);
+    }
+
     async fn a_refusal_of_the_pivot_that_is_no_verdict_on_the_hold_voids_nothing(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         for (key, trouble) in [("k-1", Trouble::Misrouted), ("k-2", Trouble::Misread)] {

@@ -134,11 +134,12 @@ fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Refusal> {
 }
 
 fn capture(call: &Capture, history: &History) -> Result<NewLine, Refusal> {
-    let authorization =
-        history.authorization(&call.authorization_id).ok_or(Refusal::AuthorizationNotFound)?;
-    if history.is_voided(&authorization.id) {
+    // First, so that a void of the whole reference also ends an authorization that the gateway has lost.
+    if history.is_voided(&call.authorization_id) {
         return Err(Refusal::AuthorizationVoided);
     }
+    let authorization =
+        history.authorization(&call.authorization_id).ok_or(Refusal::AuthorizationNotFound)?;
     if call.amount.currency() != authorization.amount.currency() {
         return Err(Refusal::CurrencyMismatch);
     }

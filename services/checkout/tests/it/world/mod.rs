@@ -50,6 +50,8 @@ pub(crate) enum Trouble {
     HoldCloses,
     /// The call waits until [`World::go_on`].
     Stuck,
+    /// The same, and then nothing is done: a wait for a lock has timed out.
+    StuckThenBusy,
 }
 
 /// One call as it arrived.
@@ -254,10 +256,10 @@ async fn trouble(State(world): State<World>, request: Request, next: middleware:
             world.end_hold(&id, HoldState::Released);
             next.run(request).await
         }
-        Some(Trouble::Stuck) => {
+        Some(trouble @ (Trouble::Stuck | Trouble::StuckThenBusy)) => {
             let mut going = world.going.subscribe();
             let _ = going.wait_for(|going| *going).await;
-            next.run(request).await
+            if trouble == Trouble::Stuck { next.run(request).await } else { busy() }
         }
     }
 }

@@ -113,9 +113,8 @@ async fn cancel_at(door: &Door, point: &str, purchase: &Purchase, request: Reque
     let cancel = async || {
         let Some(found) = door.purchase_of(&purchase.name).await else { return false };
         let answer = door.cancel(&found["id"]).await;
-        // A purchase that did not get its lock within the short wait is deleted. Its buyer then begins again.
-        assert!(matches!(answer.status, 200 | 202 | 404), "{}: {}", purchase.name, answer.body);
-        answer.status != 404
+        assert!(matches!(answer.status, 200 | 202), "{}: {}", purchase.name, answer.body);
+        true
     };
     let stop = door.breakpoint(point).await;
     let request = tokio::spawn(try_send(stop.holds(request)));
