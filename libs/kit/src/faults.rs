@@ -145,7 +145,10 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestFault {
         let mut fault = parts.extensions.get::<Self>().cloned().unwrap_or_default();
         // If faults are disabled, the header is ignored, even if it is invalid.
         if let Some(faults) = parts.extensions.get::<Faults>().filter(|faults| faults.enabled) {
-            fault.spec = parse_header(&parts.headers, FAULT)?;
+            // Postman sends each documented header, so an empty one must mean "no fault".
+            if parts.headers.get_all(FAULT).iter().any(|value| !value.is_empty()) {
+                fault.spec = parse_header(&parts.headers, FAULT)?;
+            }
             fault.controlled =
                 parse_header(&parts.headers, BREAKPOINTS)?.map(|name| faults.breakpoints.find(name));
         }

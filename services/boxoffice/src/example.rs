@@ -1,8 +1,11 @@
 //! The example events, which let a newcomer buy a ticket with one request.
 //!
-//! An example event has one seat. The front door creates it when the first purchase names it, so the lists and audits of a
-//! shop do not contain it before that. It creates only two in each run: one with a fixed id, for the manual and for errors, and the
-//! numbered one of the start message. That has the next unused number, so its seat is free after each start.
+//! The front door creates an example event when the first purchase names it, so the lists and audits of a shop do not
+//! contain it before that. It creates only three in each run:
+//!
+//! - the gala of the API document;
+//! - a last ticket with a fixed id, for the manual and for errors;
+//! - the last ticket of the start message. It has the next unused number, so its seat is free after each start.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -17,6 +20,7 @@ use crate::upstream::Upstream;
 
 /// The id of the example event that every shop knows.
 pub(crate) const FIXED_EVENT: &str = "example-last-ticket";
+const GALA: &str = "example-gala";
 /// How the id of a numbered example event begins.
 const NUMBERED: &str = "example-last-ticket-";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,17 +55,25 @@ pub(crate) fn purchase(event: &str) -> Value {
     json!({"buyer": "ana", "card": "card_ok", "items": [{"event_id": event, "quantity": 1}]})
 }
 
+/// Returns the body that creates the event of the API document.
+pub(crate) fn gala() -> Value {
+    event(GALA)
+}
+
+fn event(id: &str) -> Value {
+    let (name, capacity) = if id == GALA { ("Opening gala", 100) } else { ("The last ticket", 1) };
+    json!({"id": id, "name": name, "capacity": capacity, "price": {"amount_minor": 4900, "currency": "EUR"}})
+}
+
 /// Creates the example events that this cart names, unless they exist.
 pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(), Problem> {
-    for id in [FIXED_EVENT].into_iter().chain(EVENT_OF_THIS_START.get().map(String::as_str)) {
+    for id in [GALA, FIXED_EVENT].into_iter().chain(EVENT_OF_THIS_START.get().map(String::as_str)) {
         if !cart.lines().iter().any(|line| line.event_id.as_str() == id) {
             continue;
         }
-        let price = json!({"amount_minor": 4900, "currency": "EUR"});
         let mut request = Outgoing::new(Method::POST, "/v1/events");
         request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        request.body =
-            json!({"id": id, "name": "The last ticket", "capacity": 1, "price": price}).to_string().into();
+        request.body = event(id).to_string().into();
         let (answer, body) = inventory.send(&request, true).await?.into_parts();
         // With a conflict, a user has created an event with this id. After any other error, the purchase must not continue:
         // checkout would store "this event does not exist" as the answer to its key.

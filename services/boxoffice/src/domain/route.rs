@@ -86,7 +86,7 @@ fn are_harmless(headers: &HeaderMap) -> bool {
     let each_value = |name: &str, is_safe: fn(&str) -> bool| {
         headers.get_all(name).iter().all(|value| value.to_str().is_ok_and(is_safe))
     };
-    !headers.contains_key(FAULT)
+    each_value(FAULT, str::is_empty)
         && !headers.contains_key(BREAKPOINTS)
         && each_value(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::never_oversells))
         && each_value(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::never_charges_twice))
@@ -118,6 +118,7 @@ mod tests {
             (CHARGE_STRATEGY, "raft-unfenced", Presenter),
             (PAYMENT_KEY, "stable", Anyone),
             (PAYMENT_KEY, "fresh", Presenter),
+            (FAULT, "", Anyone),
             (FAULT, "inventory.after-hold=exit", Presenter),
             (BREAKPOINTS, "inventory.ana", Presenter),
         ] {

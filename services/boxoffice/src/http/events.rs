@@ -8,7 +8,7 @@ use ticketing_types::inventory::{CreateEvent, EventList, EventView, StrategyList
 
 use super::ignored::Parsed;
 use crate::state::AppState;
-use crate::upstream;
+use crate::{example, upstream};
 
 /// List events in pages, the newest first.
 ///
@@ -18,9 +18,11 @@ use crate::upstream;
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "list_events",
     params(
-        ("limit" = Option<u32>, Query, minimum = 1, maximum = 500, description = "At most this many (default: 100)"),
-        ("after" = Option<EventId>, Query, nullable = false, description = "Begins behind this event: `next` of the page before"),
-        ("prefix" = Option<EventId>, Query, nullable = false, description = "Only events whose id begins like this"),
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 500, example = 100, description = "At most this many (default: 100)"),
+        ("after" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",
+         description = "Begins behind this event: `next` of the page before. Empty for the first page"),
+        ("prefix" = Option<String>, Query, nullable = false, pattern = r"^([a-z0-9-]{1,64})?$", example = "",
+         description = "Only events whose id begins like this"),
     ),
     responses(
         (status = 200, body = EventList, description = "One page of events"),
@@ -36,9 +38,7 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
 /// The other examples use the event of this one.
 #[utoipa::path(
     post, path = "/v1/events", tag = "events", operation_id = "create_event",
-    request_body(content = CreateEvent, example = json!({
-        "id": "example-gala", "name": "Opening gala", "capacity": 100, "price": {"amount_minor": 4900, "currency": "EUR"}
-    })),
+    request_body(content = CreateEvent, example = json!(example::gala())),
     responses(
         (status = 201, body = EventView, description = "Created"),
         (status = 200, body = EventView, description = "Created by the same request before"),

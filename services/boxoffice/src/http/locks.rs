@@ -68,10 +68,11 @@ pub(super) async fn cluster(
 #[utoipa::path(
     get, path = "/v1/locks", tag = "locks", operation_id = "list_locks",
     params(
-        ("prefix" = Option<String>, Query, description = "Only names that begin with this; nothing may follow `payment/`"),
-        ("name" = Option<String>, Query, min_length = 1, max_length = 256,
+        ("prefix" = Option<String>, Query, example = "",
+         description = "Only names that begin with this; nothing may follow `payment/`"),
+        ("name" = Option<String>, Query, min_length = 1, max_length = 256, example = "event/example-gala",
          description = "Only the lock with this name"),
-        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "At most this many (default: 100)"),
+        ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, example = 100, description = "At most this many (default: 100)"),
     ),
     responses((status = 200, body = LockList, description = "The locks; the ids of payments are shortened"))
 )]

@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 #[into_params(parameter_in = Query)]
 pub(super) struct LogQuery {
     /// Also shows up to 8 entries from this index on, to see what has replaced an entry.
-    #[param(minimum = 0)]
+    #[param(minimum = 0, example = 0)]
     from: Option<i64>,
 }
 

@@ -9,6 +9,7 @@ mod ignored;
 mod locks;
 mod log;
 mod openapi;
+mod origin;
 mod page;
 mod presenter;
 mod purchases;
@@ -26,6 +27,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub(crate) use self::ignored::KnownInput;
+pub(crate) use self::origin::add_origin_to_document;
 pub(crate) use self::valid_requests::ValidRequests;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
@@ -95,6 +97,7 @@ pub(crate) fn router(
 #[into_params(parameter_in = Query)]
 struct TopologyQuery {
     /// Answers at the end of the next check, or after 5 seconds.
+    #[param(example = false)]
     fresh: Option<bool>,
 }
 

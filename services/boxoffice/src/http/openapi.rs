@@ -96,7 +96,18 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
         document.paths.paths.insert(path.replace("{*", "{"), item);
     }
     add_health(&mut document);
+    sort_by_tag(&mut document);
     document
+}
+
+/// Gives the paths the order in which their examples work. Swagger UI sorts by tag itself, but Postman does not.
+fn sort_by_tag(document: &mut OpenApi) {
+    let tags = document.tags.as_deref().unwrap_or_default();
+    document.paths.paths.sort_by_cached_key(|path, item| {
+        let operation = [&item.get, &item.put, &item.post, &item.delete].into_iter().flatten().next();
+        let tag = operation.and_then(|operation| operation.tags.as_ref()?.first());
+        (tags.iter().position(|known| Some(&known.name) == tag), path.clone())
+    });
 }
 
 /// utoipa describes a `u64` as `int64`, but a seed may use all 64 bits.
@@ -138,7 +149,7 @@ fn add_health(document: &mut OpenApi) {
     for (name, summary, media_type) in [
         ("healthz", "Check that the front door runs.", "application/json"),
         ("readyz", "Check that the shop can sell.", "application/json"),
-        ("metrics", "Show the metrics of the front door, for Prometheus.", "application/openmetrics-text"),
+        ("metrics", "Show the metrics of the front door, for Prometheus.", "text/plain"),
     ] {
         let answer = ResponseBuilder::new().description("The state").content(media_type, Content::default());
         let operation =

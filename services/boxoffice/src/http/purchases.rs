@@ -26,8 +26,8 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
 /// A request with the same buyer and key is the same purchase: change the key to buy again. A fault, and each setting
 /// that can oversell or charge twice, is for the presenter only.
 ///
-/// The event `example-last-ticket` needs no preparation: the first purchase that names it creates it, with one seat.
-/// The same holds for the numbered event in the start message, such as `example-last-ticket-1`.
+/// The example events need no preparation, because the first purchase that names one creates it. `example-gala` has
+/// 100 seats. `example-last-ticket` has one, and so has the numbered event in the start message.
 #[utoipa::path(
     post, path = "/v1/purchases", tag = "purchases", operation_id = "buy_tickets", security((), ("presenter" = [])),
     request_body(content = BuyTickets, example = json!({
@@ -37,11 +37,12 @@ const SALE_LEN_MAX: usize = 1024 * 1024;
         ("Idempotency-Key" = String, Header, example = "example-key-1",
          pattern = r#"^([!#-+\--\[\]-~]{1,255}|"[!#-+\--\[\]-~]{1,255}")$"#,
          description = "1 to 255 visible ASCII characters without commas or backslashes; random for each purchase, the same for its retries"),
-        ("Lock-Strategy" = Option<Strategy>, Header, nullable = false, description = "How the seats are protected"),
-        ("Charge-Strategy" = Option<ChargeStrategy>, Header, nullable = false, description = "How the money is protected"),
-        ("Payment-Key" = Option<PaymentKey>, Header, nullable = false, description = "How billing makes its keys"),
-        ("Fault" = Option<String>, Header, nullable = false,
-         description = "A fault for this request alone, such as `inventory.critical-section=delay=1s`"),
+        ("Lock-Strategy" = Option<Strategy>, Header, nullable = false, example = "raft", description = "How the seats are protected"),
+        ("Charge-Strategy" = Option<ChargeStrategy>, Header, nullable = false, example = "raft",
+         description = "How the money is protected"),
+        ("Payment-Key" = Option<PaymentKey>, Header, nullable = false, example = "stable", description = "How billing makes its keys"),
+        ("Fault" = Option<String>, Header, nullable = false, example = "",
+         description = "A fault for this request alone, such as `inventory.critical-section=delay=1s`; empty for none"),
     ),
     responses(
         (status = 201, body = PurchaseView, description = "Bought; the money is reserved, and captured soon", headers(
@@ -89,7 +90,7 @@ pub(super) async fn buy(
 /// Show a purchase.
 #[utoipa::path(
     get, path = "/v1/purchases/{id}", tag = "purchases", operation_id = "show_purchase",
-    params(("id" = PurchaseId, Path, description = "From the answer to `POST /v1/purchases`")),
+    params(("id" = PurchaseId, Path, example = "id-of-your-purchase", description = "From the answer to `POST /v1/purchases`")),
     responses(
         (status = 200, body = PurchaseView, description = "The purchase"),
         (status = 404, description = "`purchase-not-found`"),
@@ -105,7 +106,7 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
 /// with `resell_cancelled` sells their seats again.
 #[utoipa::path(
     post, path = "/v1/purchases/{id}/cancel", tag = "purchases", operation_id = "cancel_purchase",
-    params(("id" = PurchaseId, Path, description = "From the answer to `POST /v1/purchases`")),
+    params(("id" = PurchaseId, Path, example = "id-of-your-purchase", description = "From the answer to `POST /v1/purchases`")),
     responses(
         (status = 200, body = PurchaseView, description = "It is `cancelled`, or was `rejected` before"),
         (status = 202, body = PurchaseView, description = "It will be cancelled: look at `Location`"),

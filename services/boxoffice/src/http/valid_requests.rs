@@ -9,16 +9,15 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::MatchedPath;
-use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
 use futures::{FutureExt as _, TryFutureExt as _};
-use reqwest::Url;
 use serde_json::Value;
 use service_kit::extract::LIST_LEN_MAX;
 use service_kit::service::around;
 use utoipa::openapi::OpenApi;
 
+use super::origin::origin;
 use crate::example;
 
 /// A valid request for each route that has an example.
@@ -31,7 +30,7 @@ pub(crate) struct ValidRequests {
 impl ValidRequests {
     pub(crate) fn of(document: &OpenApi, public_url: Option<&str>) -> Self {
         let mut paths = serde_json::to_value(&document.paths).expect("a document of plain data");
-        // The document's own purchase needs the event that its previous example creates. This one works alone.
+        // The purchase of the manual, so that a newcomer meets the same one in both places.
         let purchase = &mut paths["/v1/purchases"]["post"];
         purchase["requestBody"]["content"]["application/json"]["example"] =
             example::purchase(example::FIXED_EVENT);
@@ -78,14 +77,7 @@ impl ValidRequests {
         let commands = self.routes.get(&path.replace("{*", "{"))?;
         let (_, arguments) =
             commands.iter().find(|(valid, _)| valid == method || status == StatusCode::METHOD_NOT_ALLOWED)?;
-        // The server has checked the name in this header, but not what surrounds it.
-        let host = Authority::try_from(host.as_bytes()).ok()?;
-        let port = host.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
-        // A proxy hides its scheme, and often its port.
-        let is_public = |url: &String| Url::parse(url).is_ok_and(|url| url.domain() == Some(host.host()));
-        let origin =
-            self.public_url.clone().filter(is_public).unwrap_or(format!("http://{}{port}", host.host()));
-        Some(format!("curl '{origin}{arguments}"))
+        Some(format!("curl '{}{arguments}", origin(host, self.public_url.as_deref())?))
     }
 }
 
@@ -103,6 +95,8 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
     for parameter in parameters.filter(|parameter| parameter["required"] == true) {
         let (name, value) = (parameter["name"].as_str()?, parameter["example"].as_str()?);
         match parameter["in"].as_str()? {
+            // Only the client knows the id of its purchase or round.
+            "path" if value.starts_with("id-of-your-") => return None,
             "path" => path = path.replace(&format!("{{{name}}}"), value),
             "header" => flags += &format!(" -H '{name}: {value}'"),
             _ => return None,

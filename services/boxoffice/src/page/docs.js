@@ -8,8 +8,20 @@ const ui = swagger({
   dom_id: "#swagger-ui",
   deepLinking: true,
   tryItOutEnabled: true,
-  responseInterceptor: fillInId,
+  responseInterceptor: (/** @type {any} */ response) => fillInId(withoutServer(response)),
 });
+
+/**
+ * Makes "Execute" call the origin of this page. The shop may not know it, for example behind a proxy that replaces `Host`.
+ * @template {{ url: string, text: string, ok: boolean }} Response
+ * @param {Response} response
+ */
+function withoutServer(response) {
+  if (response.ok && response.url.endsWith("/openapi.json")) {
+    response.text = JSON.stringify({ ...JSON.parse(response.text), servers: undefined });
+  }
+  return response;
+}
 
 /**
  * Writes the id of a new purchase or round into the requests that need it. Ids are random, so no example can have one.

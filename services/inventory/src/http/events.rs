@@ -23,10 +23,18 @@ pub(super) struct ListQuery {
     /// At most this many, 1 to 500 (default 100).
     #[param(minimum = 1, maximum = 500)]
     limit: Option<u32>,
-    /// Begins behind this event: `next` of the page before.
+    /// Begins behind this event: `next` of the page before. Empty for the first page.
+    #[serde(default, deserialize_with = "id_unless_empty")]
     after: Option<EventId>,
     /// Only events whose id begins like this.
+    #[serde(default, deserialize_with = "id_unless_empty")]
     prefix: Option<EventId>,
+}
+
+/// Postman sends each documented parameter, so an empty one must mean "not set".
+fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<EventId>, D::Error> {
+    let text = String::deserialize(query)?;
+    (!text.is_empty()).then(|| EventId::parse(text)).transpose().map_err(serde::de::Error::custom)
 }
 
 /// Create an event.

@@ -17,8 +17,11 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
         config.link_code = Secret::new(LINK_CODE);
     })
     .await;
-    let document = shop.door.get("/openapi.json").await.is(200).body;
+    let testkit::Reply { body: document, text, .. } = shop.door.get("/openapi.json").await.is(200);
+    assert_eq!(document["servers"][0]["url"], shop.door.shop.base());
     let operations = operations(&document);
+    let place = |path| text.find(&format!(r#""{path}":{{"#)).unwrap();
+    assert!(operations.is_sorted_by_key(|(path, ..)| place(path)), "Postman follows the order of the text");
     assert_eq!((operations[0].0, operations[3].0), ("/v1/events", "/v1/purchases"));
     let mut newest_id = String::new();
     for (path, method, operation) in operations {
@@ -32,6 +35,20 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
             assert_eq!(reply.body["verdict"], "pass", "{}", reply.body);
         }
     }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_example_of_a_purchase_works_as_the_first_request_of_a_guest() {
+    let shop = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;
+    let mut document = shop.door.get("/openapi.json").await.is(200).body;
+    let purchase = &mut document["paths"]["/v1/purchases"]["post"];
+    purchase.as_object_mut().unwrap().remove("security");
+    send(example(&shop.door, "/v1/purchases", "post", purchase, "")).await.is(201);
+    // The example that creates the event agrees with the event that the purchase has created.
+    send(example(&shop.door, "/v1/events", "post", &document["paths"]["/v1/events"]["post"], ""))
+        .await
+        .is(200);
     shop.stop().await;
 }
 
@@ -76,18 +93,22 @@ fn parameters(operation: &Value) -> impl Iterator<Item = &Value> {
     operation["parameters"].as_array().into_iter().flatten()
 }
 
-/// Returns the request that "Execute" sends. It has the token only if the operation asks for it.
+/// Returns the request that Postman sends after an import: with each parameter, also if it is optional or empty. It has
+/// the token only if the operation asks for it.
 fn example(door: &Door, path: &str, method: &str, operation: &Value, newest_id: &str) -> RequestBuilder {
     let (mut path, mut query, mut headers) = (path.to_owned(), Vec::new(), Vec::new());
     for parameter in parameters(operation) {
         let name = parameter["name"].as_str().unwrap();
-        match (parameter["in"].as_str().unwrap(), parameter["example"].as_str()) {
-            ("path", value) => {
-                path = path.replace(&format!("{{{name}}}"), &value.unwrap_or(newest_id).replace('/', "%2F"));
-            }
-            ("query", Some(value)) => query.push(format!("{name}={value}")),
-            ("header", Some(value)) => headers.push((name, value)),
-            _ => assert_ne!(parameter["required"], true, "{path}: {name} needs an example"),
+        let value = match &parameter["example"] {
+            Value::Null => panic!("{path}: {name} needs an example, or Postman invents a value"),
+            Value::String(text) if text.starts_with("id-of-your-") => newest_id.to_owned(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        match parameter["in"].as_str().unwrap() {
+            "path" => path = path.replace(&format!("{{{name}}}"), &value.replace('/', "%2F")),
+            "query" => query.push(format!("{name}={value}")),
+            _ => headers.push((name, value)),
         }
     }
     let method: Method = method.to_uppercase().parse().unwrap();

@@ -17,13 +17,14 @@ const GRACE: Duration = Duration::from_secs(5);
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct ForPage {
-    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds.
+    /// Undoes this request when no `GET /v1/stream` with the same `page` has been open for 5 seconds. Empty for none.
+    #[param(example = "")]
     page: Option<String>,
 }
 
 impl ForPage {
     pub(crate) fn owner(self) -> Option<Owner> {
-        self.page.map(|page| Owner { page, seen_at: Instant::now() })
+        self.page.filter(|page| !page.is_empty()).map(|page| Owner { page, seen_at: Instant::now() })
     }
 }
 

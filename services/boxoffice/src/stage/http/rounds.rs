@@ -42,7 +42,7 @@ pub(super) async fn list(State(stage): State<Stage>) -> Json<RoundList> {
 /// Show one round: its progress, and its result.
 #[utoipa::path(
     get, path = "/v1/rounds/{id}", tag = "rounds", operation_id = "show_round",
-    params(("id" = String, Path, description = "From the answer to `POST /v1/rounds`")),
+    params(("id" = String, Path, example = "id-of-your-round", description = "From the answer to `POST /v1/rounds`")),
     responses((status = 200, body = RoundView, description = "The round"), (status = 404, description = "`not-found`"))
 )]
 pub(super) async fn show(

@@ -23,6 +23,7 @@ pub(super) struct Act {
 #[into_params(parameter_in = Query)]
 pub(super) struct WithVote {
     /// Whether the phones ask for a guess (default: yes). The talk has its own polls.
+    #[param(example = true)]
     vote: Option<bool>,
 }
 

@@ -52,6 +52,7 @@ pub(super) struct Watch {
     #[param(example = "1s")]
     end_after: Option<Wait>,
     /// The name of a page. Its faults, its scene and its poll last while such a stream is open.
+    #[param(example = "")]
     page: Option<String>,
 }
 

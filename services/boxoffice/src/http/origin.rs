@@ -1,0 +1,44 @@
+//! The address by which a client has reached the front door. The examples in errors and in the API document begin
+//! with it, so they also work behind a tunnel or with another port of Docker.
+
+use axum::Router;
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::uri::Authority;
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
+use futures::{FutureExt as _, TryFutureExt as _};
+use reqwest::Url;
+use serde_json::json;
+use service_kit::service::around;
+
+/// Returns the scheme, host and port for a request with this `Host` header.
+pub(super) fn origin(host: &HeaderValue, public_url: Option<&str>) -> Option<String> {
+    // The server has checked the name in this header, but not what surrounds it.
+    let host = Authority::try_from(host.as_bytes()).ok()?;
+    let port = host.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
+    // A proxy hides its scheme, and often its port.
+    let is_public = |url: &&str| Url::parse(url).is_ok_and(|url| url.domain() == Some(host.host()));
+    Some(public_url.filter(is_public).map_or_else(|| format!("http://{}{port}", host.host()), str::to_owned))
+}
+
+/// Names the origin as the server in `/openapi.json`. A program that imports the document sends its requests there.
+pub(crate) fn add_origin_to_document(routes: Router, public_url: Option<&str>) -> Router {
+    let public_url = public_url.map(std::sync::Arc::<str>::from);
+    routes.layer(around(move |request| {
+        let host = request.headers().get(header::HOST).filter(|_| request.uri().path() == "/openapi.json");
+        let origin = host.and_then(|host| origin(host, public_url.as_deref()));
+        move |response: Response| {
+            let Some(origin) = origin.filter(|_| response.status().is_success()) else { return response };
+            let (mut parts, body) = response.into_parts();
+            parts.headers.remove(header::CONTENT_LENGTH);
+            let body = to_bytes(body, usize::MAX).map_ok(move |document| with_server(&document, &origin));
+            Response::from_parts(parts, Body::from_stream(body.into_stream()))
+        }
+    }))
+}
+
+/// Adds to the text, because parsing it would lose the order of its paths.
+fn with_server(document: &[u8], origin: &str) -> Bytes {
+    let Some(members) = document.strip_suffix(b"}") else { return Bytes::copy_from_slice(document) };
+    [members, format!(r#","servers":{}}}"#, json!([{ "url": origin }])).as_bytes()].concat().into()
+}
