@@ -49,7 +49,7 @@ use crate::own_thread::OwnThread;
 /// How long a start may take until a purchase would succeed. Most of it is the election of the lock cluster.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// After this time, the start says what it waits for.
-const USUALLY_READY_WITHIN: Duration = Duration::from_secs(2);
+const USUALLY_READY_WITHIN: Duration = Duration::from_secs(3);
 
 /// A running shop.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ pub(super) fn choose(value: &str, default: &str) -> Chosen {
     if named.default_level().is_some() {
         return Chosen { filter: named, warning: None };
     }
-    // A word that is no level, such as `warning`, counts as a module that logs everything.
+    // A word that is not a level, such as `warning`, counts as a module that logs everything.
     let word = entries.iter().find(|entry| !entry.contains('='));
     let warning = word.map(|word| {
         format!("RUST_LOG has {word:?}, which is read as the name of a module. The levels are {LEVELS}")
