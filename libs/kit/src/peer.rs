@@ -163,7 +163,7 @@ impl Peer {
     }
 
     /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that leads to
-    /// another one is skipped, and reported in the log and at `/readyz`.
+    /// another program is skipped, and reported in the log and at `/readyz`.
     #[must_use]
     pub fn only_to(self, service: &'static str) -> Self {
         self.inner.instances.expect(service);
@@ -253,6 +253,7 @@ impl Call<'_> {
         // The peer may have been made outside of a runtime.
         self.peer.keep_checked();
         instances.wait_for_search().await;
+        instances.identify_once(http).await;
         let (mut request, mut refused) = (self.request.clone(), String::new());
         traces::send(&mut request.headers);
         for instance in instances.in_turn(self.peer.next_turn(self.kind)) {

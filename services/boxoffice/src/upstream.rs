@@ -104,6 +104,7 @@ impl Upstream {
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
         // Right after the start, the search by DNS may not have found an instance yet.
         self.peer.instances().wait_for_search().await;
+        self.peer.instances().identify_once(&self.http).await;
         let mut why_not_sent = self.peer.instances().why_none().unwrap_or_default();
         let mut why_no_response = None;
         for backend in self.best_first() {

@@ -40,7 +40,9 @@ impl Refusal {
             "hold-expired" | "hold-closed" | "hold-not-found" => Self::HoldEnded,
             "hold-confirmed" => Self::HoldConfirmed,
             "payment-voided" => Self::PaymentVoided,
-            "not-found" | "method-not-allowed" | "unknown-host" | "unspecified" => Self::Misrouted,
+            "not-found" | "method-not-allowed" | "unknown-host" | "unspecified" | "about:blank" => {
+                Self::Misrouted
+            }
             _ => Self::Other,
         })
     }

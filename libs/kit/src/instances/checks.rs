@@ -9,7 +9,8 @@ use http::Response;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::instance::{Known, wrong_url};
+use super::expected::{Found, wrong_url};
+use super::instance::Known;
 use super::{Instance, Status};
 use crate::health::{CHECK_TIMEOUT, Remarks, STOPPING};
 use crate::input::without_password;
@@ -46,6 +47,7 @@ pub(super) async fn check_where(
 ) {
     let wanted: Vec<_> = all.iter().filter(|instance| is_wanted(instance.status())).collect();
     join_all(wanted.iter().map(|instance| check(instance, http))).await;
+    report_wrong_urls(all);
     // Without a better instance, waiting is still the best chance of a request.
     if all.iter().any(|instance| instance.status() < Status::Unreachable) {
         wanted.iter().filter(|instance| instance.is_lost()).for_each(|instance| instance.give_up_requests());
@@ -53,7 +55,9 @@ pub(super) async fn check_where(
 }
 
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
-    match instance.send(http, &Outgoing::get("/readyz"), TIMEOUT).await {
+    let answer = instance.ask(http, &Outgoing::get("/readyz"), TIMEOUT).await;
+    instance.note_found(answer.as_ref().map(Found::in_answer).unwrap_or_default());
+    match answer {
         Ok(response) => instance.change_health(|health| {
             let (status, reason) = read(&response);
             health.note_check(status, reason);
@@ -61,6 +65,21 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
         }),
         Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
     }
+}
+
+/// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own dependencies.
+pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
+    join_all(all.iter().map(async |instance| {
+        if let Ok(answer) = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
+            instance.note_found(Found::in_answer(&answer));
+        }
+    }))
+    .await;
+    report_wrong_urls(all);
+}
+
+fn report_wrong_urls(all: &[Arc<Instance>]) {
+    all.iter().for_each(|instance| instance.report(instance.why_wrong().as_deref()));
 }
 
 /// Asks `/healthz`, which depends on no further service.
@@ -75,17 +94,6 @@ pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Cl
         Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
     };
     Err(format!("{}: {why}", without_password(instance.url())))
-}
-
-/// Fails if another service is at the URL of the instance. Before its first check, `/healthz` says that.
-pub(super) async fn ensure_right_url(instance: &Instance, http: &reqwest::Client) -> Result<(), String> {
-    let why = if instance.was_checked() {
-        instance.why_wrong()
-    } else {
-        let response = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await.ok();
-        response.and_then(|response| instance.why_wrong_by(&serde_json::from_slice(response.body()).ok()?))
-    };
-    why.map_or(Ok(()), |why| Err(format!("{}: {why}", without_password(instance.url()))))
 }
 
 fn read(response: &Response<Bytes>) -> (Status, Option<String>) {

@@ -23,7 +23,7 @@ pub enum Status {
     Unready,
     /// It was found by DNS, and has not been ready yet.
     Starting,
-    /// It has not accepted a connection, has closed that of a check, or is another service.
+    /// It has not accepted a connection, has closed that of a check, or is another program.
     Unreachable,
     /// It answers nothing, like a paused process. That is the worst, because a request learns it only by waiting.
     Silent,
@@ -37,8 +37,6 @@ pub(super) struct Health {
     pub(super) reason: Option<String>,
     /// From the last check that was answered.
     pub(super) remarks: Remarks,
-    /// Whether a check has ended, with or without a response.
-    pub(super) was_checked: bool,
     /// When the last response came, to a check or to any other request.
     answered_at: Instant,
     /// Checks without a response since then.
@@ -47,8 +45,7 @@ pub(super) struct Health {
 
 impl Health {
     pub(super) fn new(status: Status, now: Instant) -> Self {
-        let remarks = Remarks::default();
-        Self { status, reason: None, remarks, was_checked: false, answered_at: now, missed_checks: 0 }
+        Self { status, reason: None, remarks: Remarks::default(), answered_at: now, missed_checks: 0 }
     }
 
     /// Records a response to any request.
@@ -74,14 +71,12 @@ impl Health {
         if !is_still_starting {
             self.status = status;
         }
-        (self.reason, self.was_checked) = (reason, true);
+        self.reason = reason;
     }
 
     /// Records a check without a response, after [`Self::note_failure`].
     pub(super) fn note_missed_check(&mut self, error: &NoResponse) {
         self.missed_checks = self.missed_checks.saturating_add(1);
-        // Another program may listen there next.
-        (self.remarks, self.was_checked) = (Remarks::default(), true);
         match error {
             NoResponse::NotSent(why) | NoResponse::Lost(why) => self.set(Status::Unreachable, why),
             NoResponse::Timeout => self.set(self.status.max(Status::Unready), "it did not respond in time"),

@@ -1,6 +1,6 @@
 //! [`Instance`]: one instance of another service, and how a request reaches it.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -11,8 +11,8 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::expected::{Expected, Found, wrong_url};
 use super::health::{Health, Status};
-use crate::health::Remarks;
 use crate::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 use crate::input;
 use crate::outgoing::{NoResponse, Outgoing};
@@ -23,8 +23,12 @@ pub struct Instance {
     url: String,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
-    /// The service that the URL of a fixed list must lead to.
-    pub(super) service: OnceLock<&'static str>,
+    /// Only for an instance of a fixed list. The search by DNS finds no other programs.
+    pub(super) expected: OnceLock<Arc<Expected>>,
+    /// By the last check. A single URL may get no checks.
+    found: Mutex<Found>,
+    /// Whether the log has said that the URL is wrong.
+    is_reported: AtomicBool,
     health: Mutex<Health>,
     /// Wakes the requests that wait for a response.
     given_up: Notify,
@@ -46,7 +50,9 @@ impl Instance {
         Self {
             url,
             identity,
-            service: OnceLock::new(),
+            expected: OnceLock::new(),
+            found: Mutex::default(),
+            is_reported: AtomicBool::new(false),
             health: Health::new(status, Instant::now()).into(),
             given_up: Notify::new(),
             misses: AtomicU32::new(0),
@@ -66,12 +72,12 @@ impl Instance {
 
     /// Returns what the last check or request has shown.
     pub fn status(&self) -> Status {
-        self.health.lock().status
+        if self.why_wrong().is_some() { Status::Unreachable } else { self.health.lock().status }
     }
 
     /// Returns why the instance is not serving.
     pub fn reason(&self) -> Option<String> {
-        self.health.lock().reason.clone()
+        self.why_wrong().or_else(|| self.health.lock().reason.clone())
     }
 
     /// Returns why an instance that is ready cannot do the work of `service`, as of its last check.
@@ -83,33 +89,34 @@ impl Instance {
         }
     }
 
-    /// Says which other service has answered at this URL. Returns nothing for the right one, and if that is unknown.
+    /// Returns why the URL is wrong, if the last check has found another program there.
     pub fn why_wrong(&self) -> Option<String> {
-        self.why_wrong_by(&self.health.lock().remarks)
+        self.expected.get()?.why_wrong(&self.found.lock())
     }
 
-    pub(super) fn why_wrong_by(&self, remarks: &Remarks) -> Option<String> {
-        let (found, expected) = (remarks.service.as_deref()?, *self.service.get()?);
-        (found != expected).then(|| wrong_url(found))
+    pub(super) fn note_found(&self, found: Found) {
+        if let Some(expected) = self.expected.get() {
+            expected.note(&found);
+            *self.found.lock() = found;
+        }
     }
 
-    pub(super) fn was_checked(&self) -> bool {
-        self.health.lock().was_checked
+    /// Logs a wrong URL once, and again after it has been right.
+    pub(super) fn report(&self, why_wrong: Option<&str>) {
+        if !self.is_reported.swap(why_wrong.is_some(), Relaxed)
+            && let (Some(why), Some(expected)) = (why_wrong, self.expected.get())
+        {
+            tracing::warn!(url = input::without_password(&self.url), expected = expected.service, "{why}");
+        }
     }
 
     pub(super) fn change_health(&self, change: impl FnOnce(&mut Health)) {
         let mut health = self.health.lock();
-        let (from, was_wrong) = (health.status, self.why_wrong_by(&health.remarks).is_some());
+        let from = health.status;
         change(&mut health);
-        let url = || input::without_password(&self.url);
-        if let Some(why) = self.why_wrong_by(&health.remarks) {
-            if !was_wrong {
-                tracing::warn!(url = url(), expected = self.service.get(), "{why}");
-            }
-            (health.status, health.reason) = (Status::Unreachable, Some(why));
-        } else if health.status != from {
-            let (to, detail) = (health.status, &health.reason);
-            tracing::info!(url = url(), ?from, ?to, detail, "the health of an instance changed");
+        if health.status != from {
+            let (url, to, detail) = (input::without_password(&self.url), health.status, &health.reason);
+            tracing::info!(%url, ?from, ?to, detail, "the health of an instance changed");
         }
     }
 
@@ -133,7 +140,25 @@ impl Instance {
     }
 
     /// Sends a request, and reads the whole response. Notes what that shows about the health of the instance.
+    /// A wrong URL gets nothing.
     pub async fn send(
+        &self,
+        http: &reqwest::Client,
+        request: &Outgoing,
+        limit: Duration,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        match self.why_wrong() {
+            Some(why) => Err(self.not_sent(&why)),
+            None => self.ask(http, request, limit).await,
+        }
+    }
+
+    fn not_sent(&self, why: &str) -> NoResponse {
+        NoResponse::NotSent(format!("{}: {why}", input::without_password(&self.url)))
+    }
+
+    /// Sends a request also to a wrong URL. A check does that, because the right service may have that port by now.
+    pub(super) async fn ask(
         &self,
         http: &reqwest::Client,
         request: &Outgoing,
@@ -162,32 +187,31 @@ impl Instance {
         request: &Outgoing,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        match (&self.identity, self.service.get()) {
+        match (&self.identity, self.expected.get()) {
             (Some(identity), _) => {
                 let result = timeout(limit, self.send_to_run(http, request.clone(), identity.run_id)).await;
                 result.unwrap_or(Err(NoResponse::Timeout))
             }
-            (None, Some(service)) => self.send_to_service(http, request.clone(), service, limit).await,
+            (None, Some(expected)) => self.send_to_service(http, request.clone(), expected, limit).await,
             (None, None) => request.send(http, &self.url, limit).await,
         }
     }
 
+    /// Names the service in the request, so that another one refuses it also between two checks.
     async fn send_to_service(
         &self,
         http: &reqwest::Client,
         mut request: Outgoing,
-        service: &'static str,
+        expected: &Expected,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        request.headers.insert(EXPECTED_SERVICE, HeaderValue::from_static(service));
+        request.headers.insert(EXPECTED_SERVICE, HeaderValue::from_static(expected.service));
         let response = request.send(http, &self.url, limit).await?;
         if response.status() == StatusCode::MISDIRECTED_REQUEST
-            && let Ok(remarks) = serde_json::from_slice(response.body())
-            && let Some(why) = self.why_wrong_by(&remarks)
+            && let Some(why) = expected.why_wrong(&Found::in_answer(&response))
         {
-            self.change_health(|health| health.remarks = remarks);
-            // That service has not executed the request, so the next instance can get it.
-            return Err(NoResponse::NotSent(format!("{}: {why}", input::without_password(&self.url))));
+            self.report(Some(&why));
+            return Err(self.not_sent(&why));
         }
         Ok(response)
     }
@@ -213,10 +237,6 @@ impl Instance {
             Some(result) => result,
         }
     }
-}
-
-pub(super) fn wrong_url(found: &str) -> String {
-    format!("it is {found}, so this URL is wrong")
 }
 
 /// The instances of a service that are known now.

@@ -9,11 +9,13 @@
 //! | `search.rs` | adds new instances, and forgets those that have gone |
 //! | `checks.rs` | asks each instance whether it is ready |
 //! | `health.rs` | decides what checks and requests say about an instance |
+//! | `expected.rs` | decides whether a URL leads to the wrong program |
 //! | `instance.rs` | sends a request to one instance |
 //!
 //! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
 
 mod checks;
+mod expected;
 mod health;
 mod instance;
 mod name;
@@ -25,11 +27,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
-use futures::future::{select_ok, try_join_all};
+use futures::future::select_ok;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::expected::Expected;
 pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::Known;
@@ -46,8 +49,9 @@ const FIRST_SEARCH_WITHIN: Duration = Duration::from_secs(3);
 pub struct Instances {
     urls: Vec<String>,
     known: watch::Receiver<Known>,
-    _search: Option<AbortOnDropHandle<()>>,
+    search: Option<AbortOnDropHandle<()>>,
     checks: OnceLock<AbortOnDropHandle<()>>,
+    identified: OnceCell<()>,
 }
 
 impl Instances {
@@ -68,8 +72,9 @@ impl Instances {
         Ok(Self {
             urls: vec![urls[0].trim().trim_end_matches('/').to_owned()],
             known,
-            _search: Some(task),
+            search: Some(task),
             checks: OnceLock::new(),
+            identified: OnceCell::new(),
         })
     }
 
@@ -82,7 +87,7 @@ impl Instances {
         }
         let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url))).collect();
         let (_, known) = watch::channel(Known { instances, trouble: None });
-        Ok(Self { urls, known, _search: None, checks: OnceLock::new() })
+        Ok(Self { urls, known, search: None, checks: OnceLock::new(), identified: OnceCell::new() })
     }
 
     /// Starts the checks in the background, unless they run already or there is no Tokio runtime yet.
@@ -98,24 +103,39 @@ impl Instances {
         checks::check_where(&self.list(), http, |_| true).await;
     }
 
-    /// Makes the instances of a fixed list refuse requests unless they belong to `service`. The search by DNS
-    /// finds only such instances.
+    /// Keeps work away from the URLs of a fixed list that do not lead to `service`.
     pub(crate) fn expect(&self, service: &'static str) {
-        self.list().iter().for_each(|instance| _ = instance.service.set(service));
+        if self.search.is_none() {
+            let expected = Arc::new(Expected::new(service));
+            self.list().iter().for_each(|instance| _ = instance.expected.set(expected.clone()));
+        }
     }
 
-    /// Succeeds if one instance says that it belongs to `service`, and no URL leads to another service. Changes no
-    /// [`Status`].
+    /// Before the first request to a list of several URLs, asks which program is at each. Later, the checks do that.
+    pub async fn identify_once(&self, http: &reqwest::Client) {
+        let identify = async || {
+            let all = self.list();
+            if all.len() > 1 && all[0].expected.get().is_some() {
+                // Boxed, or each request would keep room for it.
+                Box::pin(checks::identify(&all, http)).await;
+            }
+        };
+        self.identified.get_or_init(identify).await;
+    }
+
+    /// Succeeds if one instance says that it belongs to `service`, and no URL is wrong.
     pub(crate) async fn reach(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
+        self.identify_once(http).await;
         let all = self.list();
         if all.is_empty() {
             return Err(self.why_none().unwrap_or_default());
         }
-        let one = select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http))));
-        // A single URL gets no checks, and `one` finds out if it is wrong.
-        let listed = all.iter().filter(|instance| all.len() > 1 && instance.service.get().is_some());
-        let each = try_join_all(listed.map(|instance| checks::ensure_right_url(instance, http)));
-        tokio::try_join!(each, one).map(drop)
+        if let Some((url, why)) =
+            all.iter().find_map(|instance| Some((instance.url(), instance.why_wrong()?)))
+        {
+            return Err(format!("{}: {why}", input::without_password(url)));
+        }
+        select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http)))).await.map(drop)
     }
 
     pub(crate) fn configured_urls(&self) -> &[String] {

@@ -69,7 +69,8 @@ impl Caller {
             instances: Instances {
                 urls: Vec::new(),
                 known: search.subscribe(),
-                _search: None,
+                search: None,
+                identified: tokio::sync::OnceCell::new(),
                 checks: OnceLock::new(),
             },
             search,

@@ -147,16 +147,20 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
 }
 
 #[tokio::test]
-async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
+async fn a_url_of_another_program_gets_no_work_and_is_named_by_the_caller() {
     let work = |answer: usize| Router::new().route("/work", put(async move || Json(answer)));
     let (right, wrong) =
         (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
-    for wrong_url in both_ways(&wrong) {
+    let (foreign, [inside, by_network]) = (Service::start(&[Mode::Well; 2]), both_ways(&wrong));
+    for (wrong_url, found) in
+        [(inside, "other"), (by_network, "other"), (foreign.urls[1].clone(), "another program")]
+    {
         let peer_of = |urls: &[String]| {
             Peer::checked_by_caller(&http_client(), "demo", urls, NEVER).unwrap().only_to("demo")
         };
         let (peer, why) =
-            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is other"));
+            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is {found}"));
+        assert_eq!(shares(&peer_of(peer.base_urls())).await, [6, 0], "from the first call on");
         let caller = start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
         let remark = async || testkit::send(http_client().get(format!("{}/readyz", caller.url))).await.text;
         assert!(remark().await.contains(&why), "before any check");
@@ -164,7 +168,12 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
         assert!(remark().await.contains(&why), "after a check");
 
-        let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
-        assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");
+        // Alone, a program without a name may be a user's own version of the service.
+        match call(&peer_of(&[wrong_url])).await {
+            Err(CallError::Unreachable { reason, .. }) => {
+                assert!(found == "other" && reason.contains(&why), "{reason}")
+            }
+            answer => assert_eq!((found, answer.unwrap()), ("another program", 1)),
+        }
     }
 }
