@@ -90,17 +90,14 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
         loop {
             tokio::select! {
                 _ = child_ended.recv() => if let Some(status) = family::status_of(command)? {
-                    tokio::select! {
-                        _ = timeout(LINGER, all_ended(&mut child_ended)) => {}
-                        () = ends_within(grant, notice) => {}
-                        _ = interrupted(signals, owner) => {}
-                    }
-                    return io::Result::Ok((exit_code(status), "the command has ended"));
+                    let why = tokio::select! {
+                        _ = timeout(LINGER, all_ended(&mut child_ended)) => "the command has ended",
+                        () = ends_within(grant, notice) => why_lost(grant),
+                        _ = interrupted(signals, owner) => "interrupted",
+                    };
+                    return io::Result::Ok((exit_code(status), why));
                 },
-                () = ends_within(grant, notice) => return Ok((ExitCode::from(70), match grant.is_broken() {
-                    true => "the lock is lost (an administrator broke it)",
-                    false => "the lock is lost (the lock cluster does not answer)",
-                })),
+                () = ends_within(grant, notice) => return Ok((ExitCode::from(70), why_lost(grant))),
                 () = keeper::outlived(owner) => return Ok((ended_by(Signal::KILL), "killed")),
                 // This fails if the command runs as another user. It keeps the lock then.
                 signal = signals.next() => {
@@ -120,6 +117,13 @@ async fn hold(grant: &Grant, args: &LockArgs, signals: &mut Signals, owner: Pid)
         errln!("lockctl: {why}; stopped the command's remaining processes");
     }
     Ok(code)
+}
+
+fn why_lost(grant: &Grant) -> &'static str {
+    match grant.is_broken() {
+        true => "the lock is lost (an administrator broke it)",
+        false => "the lock is lost (the lock cluster does not answer)",
+    }
 }
 
 /// Waits until this process has no descendants.

@@ -21,7 +21,8 @@ pub(super) fn choose(value: &str, default: &str) -> Chosen {
     if entries.is_empty() {
         return Chosen { filter: default, warning: None };
     }
-    let Ok(named) = entries.join(",").parse::<Targets>() else {
+    let is_complete = entries.iter().all(|entry| !entry.split('=').any(str::is_empty));
+    let Some(named) = entries.join(",").parse::<Targets>().ok().filter(|_| is_complete) else {
         let warning = format!(
             "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
         );
@@ -58,6 +59,8 @@ mod tests {
             ("warning", true, true),
             ("my_blog", true, true),
             ("guard=loud", true, true),
+            ("info,=", true, true),
+            ("inventory=", true, true),
             ("error", false, false),
             ("off,boxoffice=warn", false, false),
         ] {

@@ -3,7 +3,6 @@
 //! OpenTelemetry's sender says "network error" for each failure without an HTTP response. So this module sends
 //! an export without spans to the same URL, and describes the error of that request.
 
-use std::error::Error;
 use std::time::Duration;
 
 use reqwest::Url;
@@ -33,9 +32,8 @@ pub(super) async fn find(http: &reqwest::Client, url: &str, error: String) -> St
 
 fn describe(error: reqwest::Error) -> String {
     let text = causes(&error);
-    let mut sources = std::iter::successors(error.source(), |&error| error.source());
-    if sources.any(|source| source.downcast_ref().is_some_and(hyper::Error::is_parse)) {
-        format!("the server does not speak HTTP/1, and may expect gRPC or https:// ({text})")
+    if !error.is_connect() && !error.is_timeout() {
+        format!("the server does not answer in HTTP/1, and may expect gRPC or https:// ({text})")
     } else if text.contains("corrupt message") {
         // rustls's error is wrapped in an `io::Error`, which does not list it as a source.
         format!("the server does not speak TLS, so begin the URL with http:// ({text})")

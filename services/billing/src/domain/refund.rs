@@ -40,6 +40,10 @@ impl Payments {
                     Err(PaymentError::OverRefund { .. }) if request.amount.is_none() && tries < TRIES_MAX => {
                         tries += 1
                     }
+                    Err(PaymentError::OverRefund { refundable_minor: 1.. }) if request.amount.is_none() => {
+                        let why = "its ledger has less money for this payment than was captured";
+                        return Err(PaymentError::GatewayRefused(why.to_owned()));
+                    }
                     refunded => return refunded,
                 }
             }

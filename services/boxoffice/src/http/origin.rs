@@ -21,12 +21,13 @@ pub(super) fn origin(host: &HeaderValue, public_url: Option<&str>) -> Option<Str
     Some(public_url.filter(is_public).map_or_else(|| format!("http://{}{port}", host.host()), str::to_owned))
 }
 
-/// Names the origin as the server in `/openapi.json`. A program that imports the document sends its requests there.
+/// Names the server in `/openapi.json`, where a program that imports the document sends its requests. That is the
+/// public URL if there is one, because a proxy may replace the header `Host`.
 pub(crate) fn add_origin_to_document(routes: Router, public_url: Option<&str>) -> Router {
-    let public_url = public_url.map(std::sync::Arc::<str>::from);
+    let public_url = public_url.map(str::to_owned);
     routes.layer(around(move |request| {
         let host = request.headers().get(header::HOST).filter(|_| request.uri().path() == "/openapi.json");
-        let origin = host.and_then(|host| origin(host, public_url.as_deref()));
+        let origin = host.and_then(|host| public_url.clone().or_else(|| origin(host, None)));
         move |response: Response| {
             let Some(origin) = origin.filter(|_| response.status().is_success()) else { return response };
             let (mut parts, body) = response.into_parts();

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use service_kit::traces;
 use ticketing_types::{CallContext, PaymentKey};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -69,7 +70,9 @@ async fn capture(checkout: &Checkout, payment_key: PaymentKey, purchases: Vec<Pu
     let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
     let captured = steps::upstream(checkout, context).capture_all(payment_ids).await;
     let captured = &captured.map(|answer| answer.payment_ids).unwrap_or_else(|error| {
-        tracing::warn!(%error, "payments are captured one by one");
+        let trace_ids = purchases.iter().filter_map(|it| traces::trace_id(it.terms.traceparent.as_deref()?));
+        let trace_ids = trace_ids.collect::<Vec<_>>().join(" ");
+        tracing::warn!(%error, trace.ids = trace_ids, "payments are captured one by one");
         Vec::new()
     });
     join_all(purchases.into_iter().map(|purchase| async move {

@@ -40,8 +40,13 @@ async fn every_example_works_from_the_top_of_the_page_to_its_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_of_a_purchase_works_as_the_first_request_of_a_guest() {
-    let shop = AllInOne::with(|config| config.presenter.presenter_token = Secret::new(TOKEN)).await;
+    let shop = AllInOne::with(|config| {
+        config.presenter.presenter_token = Secret::new(TOKEN);
+        config.public_url = Some("https://talk.example".to_owned());
+    })
+    .await;
     let mut document = shop.door.get("/openapi.json").await.is(200).body;
+    assert_eq!(document["servers"][0]["url"], "https://talk.example");
     let purchase = &mut document["paths"]["/v1/purchases"]["post"];
     purchase.as_object_mut().unwrap().remove("security");
     send(example(&shop.door, "/v1/purchases", "post", purchase, "")).await.is(201);
