@@ -15,7 +15,7 @@ words! {
              2. If you must read first, add a row lock, or `serializable` with a retry.\n\
              3. Add a distributed lock, checked in the write, only if the work is too long for a transaction, or your programs share no database. Writes in two places still need steps that can be repeated and undone.",
         "En tu servicio:\n\
-             1. Siempre: restricciones, un update relativo al valor guardado con su condición sobre esa fila, y una clave para los reintentos. A la mayoría de las tiendas les basta.\n\
+             1. Siempre: restricciones, un update relativo al valor guardado con su condición sobre esa fila, y una clave para los reintentos. Suele bastar.\n\
              2. Si debes leer antes, añade un bloqueo de fila, o `serializable` con reintento.\n\
              3. Añade un bloqueo distribuido, con control en la escritura, solo si el trabajo es demasiado largo para una transacción, o tus programas no comparten base de datos. Escribir en dos lugares aún exige pasos que se puedan repetir y deshacer.";
 }
