@@ -69,7 +69,10 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         };
         outln!("The last seat was contested {times}. A short race needs several rounds.");
     } else if verdict == Verdict::Pass {
-        outln!("To repeat it, add --rounds 10, and --reset URL or --reset-command 'COMMAND'.");
+        outln!(
+            "To repeat it, and to try a rush at several free seats, add --rounds 10,\n\
+             and --reset URL or --reset-command 'COMMAND'."
+        );
     }
     Ok(verdict as u8)
 }
@@ -91,7 +94,7 @@ async fn run_rounds(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(V
     if verdict != Verdict::Pass {
         return Ok((Verdict::Unknown, format!("{report}\n{}", about_failed_check(args))));
     }
-    outln!("The reset was checked with buyers who came one by one.");
+    outln!("After a reset, buyers who came one by one got the right number of seats.");
     let mut round = 1;
     loop {
         let (verdict, report) = run_round(round).await?;
@@ -109,6 +112,7 @@ fn about_failed_check(args: &RaceArgs) -> String {
     format!(
         "Unknown: the check of the reset has failed, so no round was run.\n\
          Buyers came one by one. The shop must sell to exactly {seats}, and refuse the next.\n\
+         If it has sold another number, check the reset and --seats.\n\
          If it shows an earlier buyer the same ticket again, add --count.\n"
     )
 }

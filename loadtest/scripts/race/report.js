@@ -27,15 +27,14 @@ export function report(data, shop) {
     !VERDICT_FILE && meetsThresholds !== (result === 'pass') &&
       'The thresholds, and so the exit status, differ from this verdict. Use `loadtest race`.',
   ];
-  // `loadtest race` sums up the rounds.
-  const isSinglePass = result === 'pass' && !__ENV.ROUND;
   const sentences = [
     aboutSeats(verdict),
     aboutRepeats(verdict),
     !shop.hasCount && verdict.hasSucceeded &&
       `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
-    isSinglePass && SEATS < TWICE + 3 && 'Too few seats were left to test for a lost update.',
-    isSinglePass && 'The last seat was contested once. A short race needs several runs.',
+    result === 'pass' && SEATS < TWICE + 3 && 'So few seats can hide a lost update. Use more.',
+    // `loadtest race` sums up the rounds.
+    result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
     verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
   const paragraphs = [table(verdict), ...(ROUND === 0 ? [advice] : [aboutRun(verdict), advice, sentences]).map(wrap)];

@@ -77,7 +77,13 @@ function repeatPurchases(shop, start) {
     const buyer = earlyBuyer(start);
     const purchase = prepare(shop, buyer);
     // The first of several buyers waits for its answer, as in a retry. The others click twice.
-    const copies = turn === 1 && TWICE > 1 ? send([purchase], 'first') : send([purchase, purchase], 'first', 'the same purchase twice');
+    const clicks = turn === 1 && TWICE > 1 ? [purchase] : [purchase, purchase];
+    const meeting = clicks.length > 1 ? 'the same purchase twice' : '';
+    // A crowd of one could show no lost update, so it comes now.
+    const crowd = turn === TWICE && SEATS - start.buyers === 2 && ROUND !== 2 ? [prepare(shop, earlyBuyer(start))] : [];
+    let copies = send([...clicks, ...crowd], 'first', meeting);
+    for (const other of crowd) start.answers.push(...withRetries(copies.splice(-1), other));
+    if (crowd.length && !copies.some(isSuccess)) copies = send(clicks, 'first', meeting);
     const answers = withRetries(copies, purchase, false, start.buyers === 1 ? 1 : undefined);
     // Also after a double click: the shop may have refused one copy only because the other one was in progress.
     const successes = answers.filter(isSuccess);

@@ -171,7 +171,7 @@ function whyNoSuccess(readings) {
   if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
   const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
   return `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
-    (isLost(first) ? aboutUnknown(readings) : `Reset the stock, and check the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
+    (isLost(first) ? aboutUnknown(readings) : `${__ENV.ROUND ? 'Check the reset,' : 'Reset the stock, and check'} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
       'For a login or a cart, see `loadtest race --init`.');
 }
 

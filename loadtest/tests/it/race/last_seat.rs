@@ -60,7 +60,7 @@ async fn seats_that_go_in_full_turns_of_the_workers_do_not_hide_the_race() {
 
 #[tokio::test]
 async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
-    for_each_at_once([(3, &["--twice=0"][..]), (4, &[]), (5, &[])], async |(seats, flags)| {
+    for_each_at_once([(3, &["--twice=0"][..]), (3, &[]), (4, &[]), (5, &[])], async |(seats, flags)| {
         let shop = Shop::start(Plan { seats, write: Write::LosesUpdates, ..RACY }).await;
         let (exit, text) = shop.race(flags, "/".as_ref()).await;
         assert!(exit == 1 && text.contains("Oversold") && shop.sold() > seats, "{text}");

@@ -201,7 +201,7 @@ async fn a_typical_shop_gets_its_sentence() {
         (Traits { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases got no clear answer"),
         (Traits { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
         (
-            Traits { ids: Ids::SeatsLeft, stock: Stock::LosesUpdates, keys: Keys::Race, seats: 3, ..CORRECT },
+            Traits { ids: Ids::SeatsLeft, stock: Stock::LosesUpdates, keys: Keys::Race, seats: 4, ..CORRECT },
             2,
             "No id shows",
         ),
