@@ -191,38 +191,105 @@ function call(method, path, parameters, resultOf) {
  */
 async function send(method, path, body) {
   const socket = connect(Number(SHOP.port), SHOP.hostname).setEncoding("utf8");
-  const headers = `Slept-Ms: ${Math.round(sleptMs)}\r\nContent-Length: ${Buffer.byteLength(body)}`;
+  const headers = `User-Agent: shop\r\nSlept-Ms: ${sleptMs}\r\nContent-Length: ${Buffer.byteLength(body)}`;
   socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\n${headers}\r\n\r\n${body}`);
   let reply = "";
   for await (const part of socket) reply += part;
   nowMs += Number(reply.match(/elapsed-ms: (\d+)/)?.[1] ?? 0);
-  setImmediate(fireTimer);
+  if (seed && reply.includes('"error"')) Math.random = seededRandom;
+  setImmediate(fireDueTimer);
   return JSON.parse(reply.slice(reply.indexOf("\r\n\r\n")));
 }
 
-// en: The rest gives your program the judge's clock. Replies move it forward, and a sleep returns at once.
-// es: El resto da a tu programa el reloj del juez. Las respuestas lo adelantan, y una espera no tarda nada.
+// en: The rest gives your program the judge's clock. Replies and sleeps move it forward at once.
+// es: El resto da a tu programa el reloj del juez. Las respuestas y las esperas lo adelantan al instante.
 
+const real = { setTimeout, clearTimeout };
 let nowMs = Number(process.env.SHOP_CLOCK_MS ?? 0);
 let sleptMs = 0;
+let isSkipping = false;
+let seed = Number(process.env.SHOP_SEED ?? 0);
 /** @type {Map<NodeJS.Timeout, { dueMs: number, action: () => void }>} */
 const pending = new Map();
+const inSequence = () => [...pending].sort(([, a], [, b]) => a.dueMs - b.dueMs);
 
-// en: Runs the next timer if it is due, or if the program waits for nothing else.
-// es: Ejecuta el siguiente temporizador si ya venció, o si el programa no espera nada más.
-function fireTimer() {
-  const ready = [...pending].filter(([handle, { dueMs }]) => dueMs <= nowMs || (!unfinished && handle.hasRef()));
-  const [next] = ready.sort(([, a], [, b]) => a.dueMs - b.dueMs);
-  if (!next) return;
-  const [handle, { dueMs, action }] = next;
-  clearTimeout(handle);
-  sleptMs += Math.max(dueMs - nowMs, 0);
-  setImmediate(fireTimer);
-  action();
+// en: From the first failed call on, each run gets the same random pauses.
+// es: Desde la primera llamada fallida, cada ejecución recibe las mismas pausas aleatorias.
+function seededRandom() {
+  seed = (seed * 48271) % 2147483647;
+  return seed / 2147483647;
+}
+
+function fireDueTimer() {
+  const [next] = inSequence();
+  if (!next || next[1].dueMs > nowMs) return;
+  clearTimer(next[0]);
+  setImmediate(fireDueTimer);
+  next[1].action();
+}
+
+// en: Runs when the program waits for nothing but timers. Moves the clock to the next one.
+// es: Se ejecuta cuando el programa solo espera temporizadores. Adelanta el reloj hasta el siguiente.
+async function skipWait() {
+  const timer = inSequence().find(([handle]) => handle.hasRef())?.[1];
+  if (!timer) return;
+  const ms = Math.max(timer.dueMs - nowMs, 0);
+  sleptMs += ms;
+  isSkipping = true;
+  await send("POST", `sleep/${ms}`, "");
+  isSkipping = false;
+  timer.dueMs = Math.min(timer.dueMs, nowMs);
+}
+
+/** @type {(action: (...given: unknown[]) => void, ms?: number, ...given: unknown[]) => NodeJS.Timeout} */
+function startTimer(action, ms = 0, ...given) {
+  const length = Math.ceil(Math.min(Math.max(Number(ms) || 0, 1), 1e12));
+  // en: While the program waits for other work, such as a file, the timer runs in real time.
+  // es: Mientras el programa espera otro trabajo, como un archivo, el temporizador corre en tiempo real.
+  const handle = real.setTimeout(() => {
+    if (unfinished || isSkipping) return void restart();
+    nowMs = Math.max(nowMs, pending.get(handle)?.dueMs ?? 0);
+    fireDueTimer();
+  }, Math.min(length, 2 ** 31 - 1)).unref();
+  const restart = handle.refresh.bind(handle);
+  const schedule = () => pending.set(handle, { dueMs: nowMs + length, action: () => action.apply(handle, given) });
+  let hasRef = true;
+  schedule();
+  return Object.assign(handle, {
+    hasRef: () => hasRef,
+    ref: () => ((hasRef = true), handle),
+    unref: () => ((hasRef = false), handle),
+    refresh: () => (schedule(), restart()),
+    close: () => (clearTimer(handle), handle),
+  });
+}
+
+/** @param {NodeJS.Timeout} handle */
+function clearTimer(handle) {
+  for (const known of pending.keys()) if (known === handle || Number(known) === Number(handle)) pending.delete(known);
+  real.clearTimeout(handle);
+}
+
+/** @type {(ms?: number, value?: unknown, options?: { signal?: AbortSignal, ref?: boolean }) => Promise<unknown>} */
+function sleep(ms, value, { signal, ref = true } = {}) {
+  return new Promise((resolve, reject) => {
+    const abort = () => {
+      clearTimer(handle);
+      const error = new Error("The operation was aborted", { cause: signal?.reason });
+      reject(Object.assign(error, { name: "AbortError", code: "ABORT_ERR" }));
+    };
+    const handle = startTimer(() => {
+      signal?.removeEventListener("abort", abort);
+      resolve(value);
+    }, ms);
+    if (!ref) handle.unref();
+    if (signal?.aborted) abort();
+    else signal?.addEventListener("abort", abort);
+  });
 }
 
 function replaceClock() {
-  const [real, startMs] = [{ setTimeout, clearTimeout }, nowMs];
+  const startMs = nowMs;
   // en: Each reading takes a millisecond, so that a loop which only watches the clock ends.
   // es: Cada lectura tarda un milisegundo, para que termine un bucle que solo mira el reloj.
   const read = () => ++nowMs;
@@ -230,6 +297,12 @@ function replaceClock() {
   globalThis.Date = new Proxy(Date, {
     construct: (date, given, kind) => Reflect.construct(date, given.length ? given : [read()], kind),
     apply: () => String(new Date()),
+  });
+  const format = Object.getOwnPropertyDescriptor(Intl.DateTimeFormat.prototype, "format")?.get;
+  Object.defineProperty(Intl.DateTimeFormat.prototype, "format", {
+    get() {
+      return (date = read()) => format?.call(this)(date);
+    },
   });
   performance.now = () => read() - startMs;
   process.uptime = () => performance.now() / 1000;
@@ -239,26 +312,15 @@ function replaceClock() {
   };
   Object.assign(process, { hrtime: Object.assign(hrtime, { bigint: () => BigInt(read()) * 1000000n }) });
 
-  /** @type {(action: (...given: unknown[]) => void, ms?: number, ...given: unknown[]) => NodeJS.Timeout} */
-  const start = (action, ms = 0, ...given) => {
-    const handle = real.setTimeout(() => {}, 2 ** 31 - 1);
-    pending.set(handle, { dueMs: nowMs + Math.min(Number(ms) || 0, 1e12), action: () => action(...given) });
-    setImmediate(fireTimer);
-    return handle;
-  };
-  /** @param {NodeJS.Timeout} handle */
-  const clear = (handle) => {
-    pending.delete(handle);
-    real.clearTimeout(handle);
-  };
-  /** @type {(ms?: number, value?: unknown) => Promise<unknown>} */
-  const sleep = (ms, value) => new Promise((resolve) => start(resolve, ms, value));
-  Object.assign(start, { [Symbol.for("nodejs.util.promisify.custom")]: sleep });
-  for (const owner of [globalThis, timers]) Object.assign(owner, { setTimeout: start, clearTimeout: clear });
+  Object.assign(startTimer, { [Symbol.for("nodejs.util.promisify.custom")]: sleep });
+  const replacements = { setTimeout: startTimer, clearTimeout: clearTimer, clearInterval: clearTimer };
+  for (const owner of [globalThis, timers]) Object.assign(owner, replacements);
   Object.assign(promisedTimers, { setTimeout: sleep });
+  promisedTimers.scheduler.wait = async (ms, options) => void (await sleep(ms, undefined, options));
+  process.on("beforeExit", skipWait);
   AbortSignal.timeout = (ms) => {
     const controller = new AbortController();
-    start(() => controller.abort(new DOMException("timeout", "TimeoutError")), ms).unref();
+    startTimer(() => controller.abort(new DOMException("timeout", "TimeoutError")), ms).unref();
     return controller.signal;
   };
   syncBuiltinESMExports();

@@ -2,6 +2,8 @@
 # es: Las llamadas de la tienda. No necesitas cambiar este archivo.
 from __future__ import annotations
 
+import _thread
+import gc
 import json
 import os
 import socket
@@ -125,21 +127,28 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
     _, _, address, base = os.environ["SHOP_URL"].split("/")
     host, port = address.split(":")
     body = json.dumps(parameters, default=str)
-    slept = f"Slept-Ms: {_Clock.slept_ms}\r\n"
-    request = f"{method} /{base}/{path} HTTP/1.0\r\n{slept}Content-Length: {len(body)}\r\n\r\n{body}"
+    headers = f"User-Agent: shop\r\nSlept-Ms: {_Clock.slept_ms}\r\nContent-Length: {len(body)}"
+    request = f"{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"
     with socket.socket() as connection:
         connection.connect((host, int(port)))
         connection.sendall(request.encode())
         head, _, reply = connection.makefile("rb").read().partition(b"\r\n\r\n")
     _Clock.now_ms += int(head.partition(b"elapsed-ms:")[2].partition(b"\r")[0] or 0)
+    _Clock.thread = _thread.get_ident()
+    if b'"error"' in reply:
+        _Clock.fix_jitter()
     return dict(json.loads(reply))
 
 
-# en: The rest of this file gives your program the judge's clock. Replies move it forward, and a sleep returns at once.
-# es: El resto de este archivo da a tu programa el reloj del juez. Las respuestas lo adelantan, y un sleep no tarda nada.
+# en: The rest of this file gives your program the judge's clock. Replies and sleeps move it forward at once.
+# es: El resto de este archivo da a tu programa el reloj del juez. Las respuestas y los sleep lo adelantan al instante.
 class _Clock:
     now_ms = int(os.environ.get("SHOP_CLOCK_MS", 0))
+    seed = os.environ.get("SHOP_SEED")
     slept_ms = 0
+    # en: The thread that calls the shop. Another thread, such as a watchdog, sleeps in real time.
+    # es: El hilo que llama a la tienda. Otro hilo, como uno que vigila el programa, duerme en tiempo real.
+    thread = _thread.get_ident()
 
     # en: Each reading takes a millisecond, so that a loop which only watches the clock ends.
     # es: Cada lectura tarda un milisegundo, para que termine un bucle que solo mira el reloj.
@@ -148,44 +157,66 @@ class _Clock:
         cls.now_ms += 1
         return cls.now_ms / 1000
 
+    # en: From the first failed call on, each run gets the same random pauses.
+    # es: Desde la primera llamada fallida, cada ejecución recibe las mismas pausas aleatorias.
     @classmethod
-    def sleep(cls, seconds: float) -> None:
-        cls.slept_ms += int(min(max(seconds, 0), 10**9) * 1000)
+    def fix_jitter(cls) -> None:
+        if cls.seed and hasattr(sys.modules.get("random"), "seed"):
+            sys.modules["random"].seed(cls.seed)
+            cls.seed = None
 
 
-def _replace_clock() -> None:
+def _replace_time() -> None:
     real: Any = type(time)("real")
     vars(real).update(vars(time))
-    dates: Any = sys.modules.get("datetime") or __import__("_datetime")
 
     # en: These modules wait in real time, so they need the real clock.
     # es: Estos módulos esperan en tiempo real, así que necesitan el reloj real.
-    def monotonic() -> Any:
-        caller = sys._getframe(1).f_globals.get("__name__", "").partition(".")[0]
-        waits = caller in ("asyncio", "concurrent", "multiprocessing", "queue", "subprocess", "threading")
-        return real.monotonic() if waits else _Clock.read()
+    def caller_waits() -> bool:
+        caller = sys._getframe(1).f_back
+        package = caller and caller.f_globals.get("__name__", "").partition(".")[0]
+        return package in ("asyncio", "concurrent", "multiprocessing", "queue", "subprocess", "threading")
+
+    def sleep(seconds: float) -> None:
+        if caller_waits() or _thread.get_ident() != _Clock.thread:
+            real.sleep(seconds)
+        else:
+            ms = round(min(max(seconds, 0), 10**9) * 1000)
+            _Clock.slept_ms += ms
+            call("POST", f"sleep/{ms}")
 
     def or_now(convert: Any) -> Any:
         return lambda seconds=None: convert(_Clock.read() if seconds is None else seconds)
 
-    new: dict[str, Any] = {"sleep": _Clock.sleep, "time": _Clock.read, "perf_counter": _Clock.read, "monotonic": monotonic}
+    new: dict[str, Any] = {"sleep": sleep, "time": _Clock.read, "perf_counter": _Clock.read}
+    new["monotonic"] = lambda: real.monotonic() if caller_waits() else _Clock.read()
     new.update({f"{name}_ns": lambda: round(_Clock.read() * 1000) * 10**6 for name in ("time", "perf_counter", "monotonic")})
     new.update({name: or_now(getattr(real, name)) for name in ("gmtime", "localtime", "ctime")})
     new["strftime"] = lambda pattern, moment=None: real.strftime(pattern, moment or time.localtime())
     new["asctime"] = lambda moment=None: real.asctime(moment or time.localtime())
-    replacements = {id(getattr(real, name)): function for name, function in new.items()}
-    readers = {
-        "today": classmethod(lambda cls: cls.fromtimestamp(_Clock.read())),
-        "now": classmethod(lambda cls, tz=None: cls.fromtimestamp(_Clock.read(), tz)),
-        "utcnow": classmethod(lambda cls: cls.now(dates.timezone.utc).replace(tzinfo=None)),
-    }
-    for kind in (dates.date, dates.datetime):
-        replacements[id(kind)] = type(kind.__name__, (kind,), {name: it for name, it in readers.items() if hasattr(kind, name)})
-    # en: Your program may have imported them already, as in `from time import sleep`.
-    # es: Puede que tu programa ya los haya importado, como en `from time import sleep`.
-    for module in (time, dates, sys.modules["__main__"]):
-        vars(module).update({name: replacements[id(it)] for name, it in vars(module).items() if id(it) in replacements})
+    # en: In a class, as in `clock = time.monotonic`, a function would become a method. Its `__call__` does not.
+    # es: En una clase, como en `clock = time.monotonic`, una función se volvería un método. Su `__call__` no.
+    replacements = {id(getattr(real, name)): function.__call__ for name, function in new.items()}
+    # en: A module may have imported them already, as in `from time import sleep`.
+    # es: Puede que un módulo ya los haya importado, como en `from time import sleep`.
+    for names in [vars(module) for module in list(sys.modules.values()) if type(module) is type(time)]:
+        names.update({name: replacements[id(it)] for name, it in list(names.items()) if id(it) in replacements})
+
+
+# en: Changes the classes in place, because a subclass would break `isinstance`. Only `gc` can reach their attributes.
+# es: Cambia las clases mismas, porque una subclase rompería `isinstance`. Solo `gc` llega a sus atributos.
+def _replace_dates() -> None:
+    dates: Any = sys.modules.get("datetime") or __import__("_datetime")
+    date, datetime = (gc.get_referents(vars(kind))[0] for kind in (dates.date, dates.datetime))
+    # en: Python's caches may still point to the old methods, so these must stay in memory.
+    # es: Las cachés de Python aún pueden apuntar a los métodos anteriores, así que deben seguir en memoria.
+    date["_replaced"] = (date["today"], datetime["now"], datetime["utcnow"])
+    date["today"] = classmethod(lambda cls: cls.fromtimestamp(_Clock.read()))
+    datetime["now"] = classmethod(lambda cls, tz=None: cls.fromtimestamp(_Clock.read(), tz))
+    datetime["utcnow"] = classmethod(lambda cls: cls.now(dates.timezone.utc).replace(tzinfo=None))
+    (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 
 
 if _Clock.now_ms:
-    _replace_clock()
+    _replace_time()
+    _replace_dates()

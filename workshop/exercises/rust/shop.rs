@@ -5,6 +5,7 @@
 use ::std::io::{Read, Write};
 use ::std::net::TcpStream;
 use ::std::sync::Mutex;
+use ::std::thread::{self, ThreadId};
 use ::std::time::Duration;
 
 pub use self::With::{Tickets, Token, Version};
@@ -108,12 +109,15 @@ pub fn call(method: &str, path: &str) -> String {
     let (address, base) = url.trim_start_matches("http://").split_once('/').expect(&url);
     let mut connection = TcpStream::connect(address).expect(&url);
     let slept = clock(|clock| clock.slept).map(|slept| format!("Slept-Ms: {}\r\n", slept.as_millis()));
-    let slept = slept.unwrap_or_default();
-    connection.write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n{slept}\r\n").as_bytes()).expect(&url);
+    let headers = format!("User-Agent: shop\r\n{}", slept.unwrap_or_default());
+    connection
+        .write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n").as_bytes())
+        .expect(&url);
     let mut reply = String::new();
     connection.read_to_string(&mut reply).expect(&url);
     let elapsed_ms = reply.lines().find_map(|line| line.strip_prefix("elapsed-ms: ")?.parse().ok());
     clock(|clock| clock.elapsed += Duration::from_millis(elapsed_ms.unwrap_or(0)));
+    clock(|clock| clock.thread = Some(thread::current().id()));
     reply.split_once("\r\n\r\n").expect(&reply).1.to_string()
 }
 
@@ -137,17 +141,20 @@ fn variable(name: &str) -> String {
     std::env::var(name).expect("Run it with / Ejecútalo con: last-ticket exercise N -- cargo run -q --bin …")
 }
 
-// en: The rest of this file is the judge's clock. Replies move it forward, and a sleep returns at once.
-// es: El resto de este archivo es el reloj del juez. Las respuestas lo adelantan, y un sleep no tarda nada.
+// en: The rest of this file is the judge's clock. Replies and sleeps move it forward at once.
+// es: El resto de este archivo es el reloj del juez. Las respuestas y los sleep lo adelantan al instante.
 struct Clock {
     elapsed: Duration,
     /// en: None until the program uses this clock.
     /// es: None hasta que el programa usa este reloj.
     slept: Option<Duration>,
+    /// en: The thread that calls the shop. Another thread, such as a watchdog, sleeps in real time.
+    /// es: El hilo que llama a la tienda. Otro hilo, como uno que vigila el programa, duerme en tiempo real.
+    thread: Option<ThreadId>,
 }
 
 fn clock<T>(work: impl FnOnce(&mut Clock) -> T) -> T {
-    static CLOCK: Mutex<Clock> = Mutex::new(Clock { elapsed: Duration::ZERO, slept: None });
+    static CLOCK: Mutex<Clock> = Mutex::new(Clock { elapsed: Duration::ZERO, slept: None, thread: None });
     work(&mut CLOCK.lock().expect("no work panics"))
 }
 
@@ -162,6 +169,16 @@ fn read_clock() -> Duration {
     })
 }
 
+fn sleep(time: Duration) {
+    let this = thread::current();
+    if !clock(|clock| clock.thread).map_or(this.name() == Some("main"), |id| id == this.id()) {
+        return thread::sleep(time);
+    }
+    let time = time.min(Duration::from_secs(1_000_000_000));
+    clock(|clock| *clock.slept.get_or_insert(Duration::ZERO) += time);
+    call("POST", &format!("sleep/{}", time.as_millis()));
+}
+
 /// en: The standard library, with the judge's clock in `sleep`, `Instant` and `SystemTime`.
 /// es: La biblioteca estándar, con el reloj del juez en `sleep`, `Instant` y `SystemTime`.
 #[allow(unused_imports)]
@@ -173,8 +190,7 @@ pub mod std {
         use ::std::time::Duration;
 
         pub fn sleep(time: Duration) {
-            let time = time.min(Duration::from_secs(1_000_000_000));
-            super::super::clock(|clock| *clock.slept.get_or_insert(Duration::ZERO) += time);
+            super::super::sleep(time);
         }
     }
 

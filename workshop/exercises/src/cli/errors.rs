@@ -125,6 +125,7 @@ impl Report<'_> {
             },
             Problem::Silent => limits::silent(self.program, lang),
             Problem::Slow => limits::slow(self.program, lang),
+            Problem::Pauses => limits::pauses(lang),
             Problem::LongLoop => limits::long_loop(lang),
             Problem::Flood => {
                 let size = OUTPUT_BYTES_MAX >> 20;
@@ -199,9 +200,9 @@ impl Report<'_> {
             _ if is_retry(before) || is_retry(now) => {
                 tr!(
                     lang,
-                    "Its loop seems to end at a deadline, or by chance. A deadline can be right, but the judge does not control this program's clock.\n\
+                    "Its loop seems to end by chance, or at a deadline on the real clock. That can be right, but the judge cannot repeat such a run.\n\
                  Count the attempts instead: for example, stop after 5.",
-                    "Su bucle parece terminar al vencer un plazo, o al azar. Un plazo puede ser correcto, pero el juez no controla el reloj de este programa.\n\
+                    "Su bucle parece terminar al azar, o al vencer un plazo del reloj real. Eso puede ser correcto, pero el juez no puede repetir una ejecución así.\n\
                  Cuenta los intentos: por ejemplo, termina después de 5."
                 ) + "\n"
                     + &limits::clock_advice(lang)

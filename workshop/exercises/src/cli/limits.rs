@@ -2,8 +2,8 @@
 
 use humantime::format_duration;
 
-use super::Language;
-use crate::judge::RUNS_MAX;
+use super::{Language, old_helper};
+use crate::judge::{REAL_TIME_TRIES_MAX, RUNS_MAX};
 use crate::lang::{Lang, tr};
 use crate::model::call::Name;
 use crate::model::order::REPEATS_MAX;
@@ -23,8 +23,17 @@ pub(super) fn slow(program: &Program, lang: Lang) -> String {
     let (time, advice) = (format_duration(program.patience()), clock_advice(lang));
     tr!(
         lang,
-        "was still retrying after {time}, so the judge has not seen how it ends.\nShorten its sleeps or raise --timeout.\n{advice}",
-        "seguía reintentando tras {time}, así que el juez no vio cómo termina.\nAcorta sus esperas o aumenta --timeout.\n{advice}"
+        "was still retrying after {time}, so the judge has not seen how it ends.\nGive up after a few tries, such as 10, or shorten its sleeps, or raise --timeout.\n{advice}",
+        "seguía reintentando tras {time}, así que el juez no vio cómo termina.\nTermina tras pocos intentos, por ejemplo 10, o acorta sus esperas, o aumenta --timeout.\n{advice}"
+    )
+}
+
+pub(super) fn pauses(lang: Lang) -> String {
+    let advice = clock_advice(lang);
+    tr!(
+        lang,
+        "pauses in real time, and was still retrying at the judge's last try.\nIt may have a deadline that the judge cannot reach. Count the tries, and give up after fewer than {REAL_TIME_TRIES_MAX}.\n{advice}",
+        "espera en tiempo real, y seguía reintentando en el último intento del juez.\nPuede tener un plazo que el juez no alcanza. Cuenta los intentos y termina tras menos de {REAL_TIME_TRIES_MAX}.\n{advice}"
     )
 }
 
@@ -53,18 +62,28 @@ pub(super) fn unclear_name(name: &Name, lang: Lang) -> String {
     )
 }
 
-/// Says how a program gets the judge's clock.
+/// Says which sleeps take no time, for the helper in the current folder.
 pub(super) fn clock_advice(lang: Lang) -> String {
-    if Language::of_this_folder() == Language::Rust {
-        return tr!(
+    match Some(Language::of_this_folder()).filter(|&language| old_helper::is_current(language)) {
+        Some(Language::Python) => tr!(
             lang,
-            "With `use shop::std;` below `mod shop;`, the judge controls the clock, and sleeps take no time.",
-            "Con `use shop::std;` debajo de `mod shop;`, el juez controla el reloj y las esperas no tardan nada."
-        );
+            "With `import shop`, `time.sleep` takes no time. Other waits, such as those of asyncio and threading, take real time.",
+            "Con `import shop`, `time.sleep` no tarda nada. Otras esperas, como las de asyncio y threading, tardan tiempo real."
+        ),
+        Some(Language::JavaScript) => tr!(
+            lang,
+            "With shop.mjs, `setTimeout` takes no time, unless other work is in progress, such as a `setInterval`.",
+            "Con shop.mjs, `setTimeout` no tarda nada, salvo que haya otro trabajo en curso, como un `setInterval`."
+        ),
+        Some(Language::Rust) => tr!(
+            lang,
+            "`thread::sleep` takes no time with `use shop::std;` below `mod shop;`, and `use crate::shop::std;` in each other module.",
+            "`thread::sleep` no tarda nada con `use shop::std;` debajo de `mod shop;`, y `use crate::shop::std;` en cada otro módulo."
+        ),
+        None => tr!(
+            lang,
+            "With an unchanged shop.py, shop.mjs or shop.rs, the judge controls the clock, and sleeps take no time.",
+            "Con un shop.py, shop.mjs o shop.rs sin cambios, el juez controla el reloj y las esperas no tardan nada."
+        ),
     }
-    tr!(
-        lang,
-        "With an unchanged shop.py or shop.mjs, the judge controls the clock, and `time.sleep` and `setTimeout` take no time.",
-        "Con un shop.py o shop.mjs sin cambios, el juez controla el reloj, y `time.sleep` y `setTimeout` no tardan nada."
-    )
 }

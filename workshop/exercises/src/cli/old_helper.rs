@@ -38,6 +38,15 @@ pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
     ))
 }
 
+/// Returns whether the current folder has the helper of this release, as `init` writes it.
+pub(super) fn is_current(language: Language) -> bool {
+    let Some(found) = beginning(language.file("shop").as_ref()) else { return false };
+    let found = checksum(&String::from_utf8_lossy(&found));
+    [Lang::En, Lang::Es]
+        .into_iter()
+        .any(|lang| checksum(&translate(HELPER[language as usize], lang)) == found)
+}
+
 /// Looks for the error that Python prints for `with` on a plain number, before and since Python 3.11.
 pub(super) fn is_blamed_by(output: &str) -> bool {
     let errors = ["AttributeError: __enter__", "'int' object does not support the context manager"];

@@ -35,6 +35,7 @@ use crate::model::shop::Wrong;
 use crate::model::world::World;
 use crate::model::{Faults, Who};
 use crate::program::clock::Moment;
+use crate::program::sleeps::Lengths;
 use crate::program::{Problem, Program, Running};
 use runs::blame;
 use together::Pace;
@@ -46,7 +47,7 @@ const LOOP_RUNS_MAX: usize = 500;
 /// The tries of an outage or of a wait. A loop that outlasts them counts as one that never gives up.
 const TRIES_MAX: usize = 1_000;
 /// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of five.
-const REAL_TIME_TRIES_MAX: usize = 150;
+pub(crate) const REAL_TIME_TRIES_MAX: usize = 150;
 /// More than there are processors, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;
 /// Orders that are run again before a program passes, to notice random decisions.
@@ -118,10 +119,12 @@ pub(crate) enum Error {
 impl Error {
     /// Returns whether the judge has reached one of its limits, so that the program may well be right.
     pub(crate) fn is_a_limit(&self) -> bool {
-        use Problem::{Endless, Flood, LongLoop, Silent, Slow};
+        use Problem::{Endless, Flood, LongLoop, Pauses, Silent, Slow};
         match self {
             Self::Start(_) => false,
-            Self::Run { problem, .. } => matches!(problem, Silent | Slow | Endless | LongLoop | Flood),
+            Self::Run { problem, .. } => {
+                matches!(problem, Silent | Slow | Pauses | Endless | LongLoop | Flood)
+            }
             Self::TooLarge | Self::UnclearName(_) => true,
         }
     }
@@ -137,6 +140,7 @@ pub(crate) struct Judge<'a> {
     starting: Semaphore,
     /// Whether the program's helper has replaced its clock and its sleeps.
     controls_clock: AtomicBool,
+    sleep_lengths: Lengths,
     /// When each copy starts.
     moments: [Moment; 2],
     /// The turns of each long loop that the search does not see.
@@ -155,6 +159,7 @@ impl<'a> Judge<'a> {
             behaviour: Behaviour::default(),
             starting,
             controls_clock: AtomicBool::new(false),
+            sleep_lengths: Lengths::default(),
             moments: [Moment::First; 2],
             skipped_turns: 0,
             waits: Vec::new(),

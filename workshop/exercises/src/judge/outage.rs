@@ -28,6 +28,8 @@ struct Outage {
     patience: Duration,
     is_over: bool,
     gave_up: bool,
+    /// Whether the copy has paused in real time until the last try of the outage.
+    pauses: bool,
 }
 
 impl Judge<'_> {
@@ -56,8 +58,12 @@ impl Judge<'_> {
                 Ok(Some((order, wrong))) => {
                     return Ok(Some(failure(order, wrong, copies, FoundBy::Outage).await));
                 }
+                Ok(None) if outage.is_over && outage.pauses && outage.tries_max == self.tries_max() => {
+                    let order = &outage.orders[0];
+                    return Err(blame(&mut copies[who], order, order.steps.len(), Problem::Pauses));
+                }
                 Ok(None) if outage.is_over => break,
-                Ok(None) => (outage.gave_up, outage.is_over) = (true, true),
+                Ok(None) => (outage.gave_up, outage.is_over, outage.pauses) = (true, true, false),
                 Err(problem) => {
                     let order = &outage.orders[0];
                     return Err(blame(&mut copies[who], order, order.steps.len(), problem));
@@ -75,7 +81,7 @@ impl Judge<'_> {
 impl Outage {
     fn new(tries_max: usize, patience: Duration) -> Self {
         let orders = LOSSES.map(|_| Order::new(World::OUTAGE, Faults::Losses));
-        Self { orders, tries_max, lost: 0, patience, is_over: false, gave_up: false }
+        Self { orders, tries_max, lost: 0, patience, is_over: false, gave_up: false, pauses: false }
     }
 
     /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
@@ -103,6 +109,7 @@ impl Outage {
             };
             let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge() {
                 since_loss.clear();
+                self.pauses = self.lost == self.tries_max && copy.pauses_in_real_time();
                 self.orders.iter_mut().zip(LOSSES).for_each(|(order, loss)| order.lose(who, &call, loss));
                 Some(Reply::Timeout)
             } else {

@@ -57,10 +57,10 @@ impl Judge<'_> {
 
     pub(super) async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
         let _permit = self.starting.acquire().await;
-        let mut copy =
-            Running::start(self.program, order.world(), who, self.moments[who], self.skipped_turns)
-                .await
-                .map_err(Error::Start)?;
+        let (moment, lengths) = (self.moments[who], self.sleep_lengths.clone());
+        let mut copy = Running::start(self.program, order.world(), who, moment, self.skipped_turns, lengths)
+            .await
+            .map_err(Error::Start)?;
         self.progress.inc(1);
         copy.next().await.map_err(|problem| blame(&mut copy, order, 0, problem))?;
         Ok(copy)

@@ -6,10 +6,12 @@
 use std::io;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
+use std::sync::{Arc, Mutex};
 
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use axum::routing::post;
 use axum::{Json, Router};
 use lock_core::LockNames;
 use serde_json::{Map, Value, json};
@@ -19,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::Problem;
+use super::sleeps::Sleeps;
 use crate::model::Goal;
 use crate::model::call::{Call, Name, Reply};
 
@@ -40,7 +43,9 @@ pub(super) struct Held {
     pub(super) call: Result<Call, Problem>,
     /// The sum of the program's sleeps, if it uses the judge's clock.
     pub(super) slept_ms: Option<u64>,
-    /// Takes the reply, and the milliseconds that pass on that clock.
+    /// Whether `shop.py`, `shop.mjs` or `shop.rs` has sent it.
+    pub(super) is_from_helper: bool,
+    /// Takes the reply, and the milliseconds that pass on the judge's clock.
     pub(super) reply_to: oneshot::Sender<(Reply, u64)>,
 }
 
@@ -50,29 +55,47 @@ pub(super) struct Server {
     _task: AbortOnDropHandle<io::Result<()>>,
 }
 
+struct Shared {
+    goal: Goal,
+    judge: mpsc::Sender<Held>,
+    sleeps: Mutex<Sleeps>,
+}
+
 impl Server {
-    pub(super) async fn start(goal: Goal) -> io::Result<Self> {
+    pub(super) async fn start(goal: Goal, sleeps: Sleeps) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         // With a random path, a request of another program to this port cannot change the verdict.
         let path = format!("/{}", Uuid::new_v4().simple());
         let url = format!("http://{}{path}", listener.local_addr()?);
-        let (sender, calls) = mpsc::channel(1);
-        let router = Router::new().nest_service(&path, axum::routing::any(hold).with_state((goal, sender)));
+        let (judge, calls) = mpsc::channel(1);
+        let shared = Arc::new(Shared { goal, judge, sleeps: Mutex::new(sleeps) });
+        let routes = Router::new().route("/sleep/{ms}", post(sleep)).fallback(hold);
+        let router = Router::new().nest_service(&path, routes.with_state(shared));
         let task = tokio::spawn(axum::serve(listener, router).into_future());
         Ok(Self { url, calls, _task: AbortOnDropHandle::new(task) })
     }
 }
 
-async fn hold(
-    State((goal, judge)): State<(Goal, mpsc::Sender<Held>)>,
-    request: Request,
-) -> Result<impl IntoResponse, StatusCode> {
+/// Answers at once. A sleep is not a call, so the search does not see it.
+async fn sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl IntoResponse {
+    let elapsed_ms = shared.sleeps.lock().expect("no holder panics").elapsed_ms(ms);
+    ([("elapsed-ms", elapsed_ms.to_string())], Json(json!({"ok": true})))
+}
+
+async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<impl IntoResponse, StatusCode> {
     let line = format!("{} {}", request.method(), request.uri().path());
     let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
-    let call = read(goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
+    let is_from_helper = request.headers().get("user-agent").is_some_and(|agent| agent == "shop");
+    let call = read(shared.goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
     let (reply_to, reply) = oneshot::channel();
-    judge.send(Held { call, slept_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
+    shared
+        .judge
+        .send(Held { call, slept_ms, is_from_helper, reply_to })
+        .await
+        .map_err(|_| StatusCode::GONE)?;
     let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;
+    let missed_ms = if is_from_helper { 0 } else { elapsed_ms };
+    shared.sleeps.lock().expect("no holder panics").add_reply(reply, missed_ms);
     let (status, body) = match reply {
         Reply::Done => (StatusCode::OK, json!({"ok": true})),
         Reply::Stock { seats, version } => (StatusCode::OK, json!({"seats": seats, "version": version})),

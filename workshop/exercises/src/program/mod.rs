@@ -5,12 +5,13 @@ pub(crate) mod http;
 pub(crate) mod orphans;
 pub(crate) mod process;
 mod renaming;
+pub(crate) mod sleeps;
 mod turns;
 
 use std::ffi::OsString;
 use std::io;
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
@@ -22,12 +23,18 @@ use clock::Moment;
 use http::{BadCall, Held, Server};
 use process::Process;
 use renaming::Renaming;
+use sleeps::{Lengths, Sleeps};
 use turns::Turns;
 
 /// How long a copy that acts differently gets to send a second call, which would explain the difference.
 const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 /// A week. A pause that doubles without a cap overflows its number some time after this.
 const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
+
+/// From this time between a reply and the next call, a copy counts as pausing.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+/// The same for a program without a helper. It may start a process, such as curl, for each call.
+const PAUSE_WITHOUT_HELPER_MIN: Duration = Duration::from_millis(40);
 
 /// The learner's command.
 #[derive(Clone)]
@@ -55,6 +62,8 @@ pub(crate) enum Problem {
     Endless,
     /// Its loop has used up [`Program::patience`].
     Slow,
+    /// Its loop has outlasted the judge's tries with pauses in real time, so it may have a deadline on the real clock.
+    Pauses,
     /// Its loop ends, but the judge cannot shorten it for the search.
     LongLoop,
     /// It closed the connection before the reply.
@@ -85,6 +94,10 @@ pub(crate) struct Running {
     moment: Moment,
     turns: Turns,
     slept_ms: Option<u64>,
+    has_helper: bool,
+    answered_at: Instant,
+    /// The real time between the latest call and the reply before it.
+    pause: Duration,
     /// The keys and lock names that may contain a time of the real clock.
     pub(crate) timed_names: Vec<Name>,
 }
@@ -96,14 +109,18 @@ impl Running {
         who: Who,
         moment: Moment,
         skipped_turns: usize,
+        lengths: Lengths,
     ) -> io::Result<Self> {
-        let server = Server::start(world.goal).await?;
+        let copy = (who, world.buyer(who), world.purchase(who), world.cart(who));
+        let server = Server::start(world.goal, Sleeps::new(lengths, copy)).await?;
         let variables = [
             ("SHOP_URL", server.url.as_str()),
             ("BUYER", ["ana", "ben"][world.buyer(who)]),
             ("PURCHASE", ["purchase-1", "purchase-2"][world.purchase(who)]),
             ("EVENTS", &world.cart(who).join(" ")),
             ("SHOP_CLOCK_MS", &moment.unix_ms().to_string()),
+            // With the same seed, both copies would make the same random key.
+            ("SHOP_SEED", ["1234567", "7654321"][who]),
         ];
         let process = Process::start(program, &variables)?;
         Ok(Self {
@@ -117,6 +134,9 @@ impl Running {
             moment,
             turns: Turns::skipping(skipped_turns),
             slept_ms: None,
+            has_helper: false,
+            answered_at: Instant::now(),
+            pause: Duration::ZERO,
             timed_names: Vec::new(),
         })
     }
@@ -152,7 +172,8 @@ impl Running {
             unreachable!("only a call is answered")
         };
         let has_second_call = !self.server.calls.is_empty();
-        reply_to.send((reply, self.turns.add(call, reply))).map_err(|_| Problem::Disconnected)?;
+        self.answered_at = Instant::now();
+        reply_to.send((reply, self.turns.add(call, reply, self.pause))).map_err(|_| Problem::Disconnected)?;
         if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
     }
 
@@ -163,6 +184,7 @@ impl Running {
         }
         match self.receive().await {
             Err(Problem::Crashed(_)) if self.may_overflow() => Ok(None),
+            Ok(_) if self.turns.skipped() == turns && self.pauses_in_real_time() => Err(Problem::Pauses),
             Ok(_) | Err(Problem::LongLoop | Problem::Crashed(_)) => {
                 Ok(Some(self.turns.skipped()).filter(|&skipped| skipped < turns))
             }
@@ -172,6 +194,11 @@ impl Running {
 
     pub(crate) fn uses_our_clock(&self) -> bool {
         self.slept_ms.is_some()
+    }
+
+    /// Returns whether even the quickest of the latest turns of its loop had a pause. A busy machine delays only some.
+    pub(crate) fn pauses_in_real_time(&self) -> bool {
+        self.turns.shortest_pause() >= if self.has_helper { PAUSE_MIN } else { PAUSE_WITHOUT_HELPER_MIN }
     }
 
     /// Returns whether the copy has slept for so long that a crash says nothing about its real use.
@@ -210,8 +237,9 @@ impl Running {
         }
         let next = tokio::select! {
             biased;
-            Some(Held { call, slept_ms, reply_to }) = self.server.calls.recv() => {
+            Some(Held { call, slept_ms, is_from_helper, reply_to }) = self.server.calls.recv() => {
                 (self.reply_to, self.slept_ms) = (Some(reply_to), slept_ms);
+                (self.has_helper, self.pause) = (is_from_helper, self.answered_at.elapsed());
                 Next::Call(self.at_its_moment(call?))
             }
             ended = self.process.wait() => ended.map(|()| Next::End)?,

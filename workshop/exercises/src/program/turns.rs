@@ -3,6 +3,8 @@
 //! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, the judge answers 80 of its middle
 //! turns here, each like the turn before. The search then sees a loop of 20 turns, and tries what comes after it.
 
+use std::time::Duration;
+
 use super::Problem;
 use super::clock::{DOUBLINGS_MAX, elapsed_ms};
 use crate::model::call::{Call, Next, Reply};
@@ -16,6 +18,8 @@ const _: () = assert!(SKIP_AFTER < REPEATS_MAX && SKIP_AFTER < DOUBLINGS_MAX);
 #[derive(Default)]
 pub(super) struct Turns {
     history: Vec<(Call, Reply)>,
+    /// The real time that the copy took before each call of `history`.
+    pauses: Vec<Duration>,
     /// How many turns of each long loop are skipped.
     per_loop: usize,
     /// The turn that is being repeated.
@@ -30,10 +34,11 @@ impl Turns {
     }
 
     /// Adds a call with its reply, and returns the milliseconds that it takes on the judge's clock.
-    pub(super) fn add(&mut self, call: Call, reply: Reply) -> u64 {
+    pub(super) fn add(&mut self, call: Call, reply: Reply, pause: Duration) -> u64 {
         let earlier = self.history.iter().filter(|seen| is_like(seen, &call, reply));
         let earlier = earlier.take(DOUBLINGS_MAX).count();
         self.history.push((call, reply));
+        self.pauses.push(pause);
         if earlier + 1 == SKIP_AFTER && self.calls_done == self.calls_max {
             self.skip(self.per_loop);
         }
@@ -66,6 +71,15 @@ impl Turns {
         self.calls_max = self.calls_done;
         // After a part of a turn, the copy may believe in a lock that the shop has not granted.
         if place == 0 { Ok(None) } else { Err(Problem::LongLoop) }
+    }
+
+    /// Returns the shortest pause of the latest loop. The pause of a turn is the longest time before one of its calls.
+    pub(super) fn shortest_pause(&self) -> Duration {
+        let Some((call, reply)) = self.history.last() else { return Duration::ZERO };
+        // Many loops begin with quick tries.
+        let steps: Vec<_> = self.history.iter().zip(&self.pauses).skip(self.history.len() / 3).collect();
+        let turns = steps.split_inclusive(|(seen, _)| is_like(seen, call, *reply)).skip(1);
+        turns.filter_map(|turn| turn.iter().map(|&(_, &pause)| pause).max()).min().unwrap_or_default()
     }
 
     /// Returns the whole turns that were skipped since the latest [`Self::skip`].

@@ -35,7 +35,7 @@ fn cases(offset: usize, kinds_max: usize) -> Vec<Case> {
         (5, "waits stops", &limited, 0, "solved"),
         (5, "waits stops", &endless, 0, "solved"),
     ];
-    let mut cases = Vec::new();
+    let mut cases = vec![(6, "renews".into(), 1, "Ana was charged twice"), (5, "works".into(), 0, "solved")];
     for (number, program, variants, status, text) in kinds.into_iter().take(kinds_max) {
         let chosen = variants.iter().cycle().skip(offset).take(variants.len().min(count));
         cases.extend(chosen.map(|variant| (number, format!("{program} {variant}"), status, text)));
@@ -60,7 +60,19 @@ fn with_real_clock() -> Option<Folder> {
 fn the_judge_controls_the_clock_of_python() {
     let Some(folder) = Folder::with_python_starters() else { return };
     folder.write("timed.py", include_str!("../mutants/timed.py"));
-    check(&folder, "python3 timed.py", cases(0, if thorough::enabled!() { 5 } else { 3 }));
+    let mut cases = cases(0, if thorough::enabled!() { 5 } else { 3 });
+    if thorough::enabled!() {
+        cases.push((5, "budgets".into(), 0, "solved"));
+        // The deadline is in a module that has imported the clock before `shop`.
+        folder.write("early.py", "from time import monotonic");
+        let program = "import early, shop\nend = early.monotonic() + 3600\n\
+                       while not shop.charge(shop.PURCHASE if early.monotonic() < end else None): pass\n\
+                       shop.record_payment()";
+        folder.write("late.py", program);
+        folder.run("6 -- python3 late.py").shows(1, "Ana was charged twice");
+        folder.run("1 --timeout 100ms -- sleep 600").shows(4, "such as those of asyncio");
+    }
+    check(&folder, "python3 timed.py", cases);
 }
 
 #[thorough::only]
@@ -68,7 +80,9 @@ fn the_judge_controls_the_clock_of_python() {
 fn the_judge_controls_the_clock_of_javascript() {
     let Some(folder) = Folder::with_node("en") else { return };
     folder.write("timed.mjs", include_str!("../mutants/timed.mjs"));
-    check(&folder, "node timed.mjs", cases(1, 3));
+    let mut cases = cases(1, 3);
+    cases.extend([(6, "aborts".into(), 1, "charged twice"), (5, "stamps local 1".into(), 1, MIDNIGHT)]);
+    check(&folder, "node timed.mjs", cases);
 }
 
 #[thorough::only]
@@ -81,7 +95,10 @@ fn the_judge_controls_the_clock_of_rust() {
     cargo.args(["build", "--offline", "--target-dir=target", "--bin=01-race"]).envs(for_cargo(&folder));
     Run::of(cargo.current_dir(folder.path("."))).shows(0, "");
     // This program starts fastest, so it gets all kinds.
-    check(&folder, "target/debug/01-race", cases(2, usize::MAX));
+    let mut cases = cases(2, usize::MAX);
+    // No seed reaches this jitter, so only the remembered lengths make the runs equal.
+    cases.push((5, "waits stops jitter monotonic 60".into(), 0, "solved"));
+    check(&folder, "target/debug/01-race", cases);
 }
 
 #[test]
@@ -95,6 +112,14 @@ fn a_key_from_the_real_clock_does_not_pass() {
         (6, hash.into(), 4, "may come from the clock"),
     ];
     check(&folder, "python3 timed.py", cases);
+}
+
+#[thorough::only]
+#[test]
+fn a_loop_that_pauses_in_real_time_may_have_a_deadline_and_does_not_pass() {
+    let Some(folder) = with_real_clock() else { return };
+    let unknown = |(number, program)| (number, format!("pauses {program}"), 4, "pauses in real time");
+    check(&folder, "python3 timed.py", [(6, "charges"), (5, "waits")].map(unknown).into());
 }
 
 #[thorough::only]

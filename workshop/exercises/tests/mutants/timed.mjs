@@ -1,5 +1,7 @@
 // The programs of timed.py, in JavaScript.
+import { pbkdf2 } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import * as shop from "./shop.mjs";
 
 async function retry(attempt, pause, limit, amount) {
@@ -35,11 +37,38 @@ async function waits(then, ...backoff) {
 async function stamps(form, seconds) {
   const key = () => {
     const period = Math.floor(Date.now() / 1000 / seconds);
-    const stamp = { number: period, hash: ((period * 48271) % 2147483647) + 1e12, date: new Date().toDateString() }[form];
+    const local = form === "local" && new Intl.DateTimeFormat("en").format();
+    const stamp = { number: period, hash: ((period * 48271) % 2147483647) + 1e12, date: new Date().toDateString(), local }[form];
     return `${shop.PURCHASE}-${stamp}`;
   };
   while (!(await shop.charge({ key: key() })));
   await shop.recordPayment();
 }
 
-await { charges, waits, stamps }[process.argv[2]](...process.argv.slice(3));
+async function renews() {
+  const start = Date.now();
+  for (let tries = 0; tries < 6; tries++) {
+    if (await shop.charge(Date.now() - start < 30000 ? { key: shop.PURCHASE } : {})) return shop.recordPayment();
+    await sleep(10000);
+  }
+}
+
+async function works() {
+  const watchdog = setTimeout(() => process.exit(1), 600000);
+  await promisify(pbkdf2)("work", "outside the shop", 1000, 8, "sha256");
+  await shop.charge({ key: shop.PURCHASE });
+  await shop.recordPayment();
+  clearTimeout(watchdog);
+}
+
+async function aborts() {
+  const signal = AbortSignal.timeout(30000);
+  try {
+    while (!(await shop.charge({ key: shop.PURCHASE }))) await sleep(1000, null, { signal });
+  } catch {
+    await shop.charge();
+  }
+  await shop.recordPayment();
+}
+
+await { charges, waits, stamps, renews, works, aborts }[process.argv[2]](...process.argv.slice(3));

@@ -2,16 +2,20 @@
 
 import sys
 import time
-from datetime import datetime
+from datetime import date, datetime
 from posix import urandom
 from time import monotonic, sleep
 
 import shop
 
 
+class Clocks:
+    wall = time.time
+
+
 def retry(attempt, pause, limit, amount):
     """Returns whether an attempt has succeeded within the limit."""
-    clock = {"monotonic": monotonic, "wall": time.time}.get(limit)
+    clock = {"monotonic": monotonic, "wall": Clocks().wall}.get(limit)
     start, tries, delay = clock and clock(), 0, 0.1
     while not attempt():
         tries += 1
@@ -49,6 +53,56 @@ def stamps(form, seconds):
     while not shop.charge(key()):
         pass
     shop.record_payment()
+
+
+def renews():
+    """Only its sleeps can reach the deadline, because it has few tries."""
+    start = monotonic()
+    for _ in range(6):
+        if shop.charge(shop.PURCHASE if monotonic() - start < 30 else None):
+            return shop.record_payment()
+        sleep(10)
+
+
+def budgets():
+    """Is right, and ends its loop by the sum of its own random numbers."""
+    import random
+
+    waited = 0
+    while not shop.try_lock(shop.PURCHASE):
+        waited += random.uniform(0, 2)
+        if waited > 3:
+            return
+    works()
+    shop.unlock(shop.PURCHASE)
+
+
+def works():
+    """Is right, and has a watchdog that must not end it."""
+    import _thread
+
+    _thread.start_new_thread(lambda: (sleep(600), __import__("posix")._exit(1)), ())
+    assert isinstance(datetime.now(), date) and type(datetime.now()) is type(datetime.min)
+    shop.charge(shop.PURCHASE)
+    shop.record_payment()
+
+
+def pauses(program):
+    """Has a deadline on a clock that the judge does not control."""
+    from select import select
+
+    def in_real_time(attempt):
+        start, tries = time.clock_gettime(time.CLOCK_MONOTONIC), 0
+        while not attempt():
+            tries += 1
+            # The search is quick, because it sees only the first tries.
+            select([], [], [], 0.04 if tries > 30 else 0)
+            if time.clock_gettime(time.CLOCK_MONOTONIC) - start > 3600:
+                return False
+        return True
+
+    globals()["retry"] = in_real_time
+    globals()[program]("continues")
 
 
 globals()[sys.argv[1]](*sys.argv[2:])

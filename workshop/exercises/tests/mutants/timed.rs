@@ -65,6 +65,24 @@ fn main() {
             while !shop::charge(Some(&key())) {}
             shop::record_payment();
         }
+        ["renews"] => {
+            let start = Instant::now();
+            for _ in 0..6 {
+                if shop::charge((start.elapsed().as_secs() < 30).then_some(&purchase)) {
+                    shop::record_payment();
+                    return;
+                }
+                std::thread::sleep(Duration::from_secs(10));
+            }
+        }
+        ["works"] => {
+            std::thread::spawn(|| {
+                std::thread::sleep(Duration::from_secs(600));
+                std::process::exit(1);
+            });
+            shop::charge(Some(&purchase));
+            shop::record_payment();
+        }
         _ => panic!("{arguments:?}"),
     }
 }
