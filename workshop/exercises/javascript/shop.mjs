@@ -190,12 +190,14 @@ function call(method, path, parameters, resultOf) {
  * @returns {Promise<Record<string, number>>}
  */
 async function send(method, path, body) {
+  const paused = `Paused-Ms: ${Math.floor(real.now() - repliedAt)}`;
   const socket = connect(Number(SHOP.port), SHOP.hostname).setEncoding("utf8");
-  const headers = `User-Agent: shop\r\nSlept-Ms: ${sleptMs}\r\nContent-Length: ${Buffer.byteLength(body)}`;
+  const headers = `${paused}\r\nSlept-Ms: ${sleptMs}\r\nContent-Length: ${Buffer.byteLength(body)}`;
   socket.write(`${method} ${SHOP.pathname}/${path} HTTP/1.0\r\n${headers}\r\n\r\n${body}`);
   let reply = "";
   for await (const part of socket) reply += part;
   nowMs += Number(reply.match(/elapsed-ms: (\d+)/)?.[1] ?? 0);
+  repliedAt = real.now();
   if (seed && reply.includes('"error"')) Math.random = seededRandom;
   setImmediate(fireDueTimer);
   return JSON.parse(reply.slice(reply.indexOf("\r\n\r\n")));
@@ -204,7 +206,8 @@ async function send(method, path, body) {
 // en: The rest gives your program the judge's clock. Replies and sleeps move it forward at once.
 // es: El resto da a tu programa el reloj del juez. Las respuestas y las esperas lo adelantan al instante.
 
-const real = { setTimeout, clearTimeout };
+const real = { setTimeout, clearTimeout, now: performance.now.bind(performance) };
+let repliedAt = real.now();
 let nowMs = Number(process.env.SHOP_CLOCK_MS ?? 0);
 let sleptMs = 0;
 let isSkipping = false;

@@ -127,14 +127,15 @@ def call(method: str, path: str, **parameters: object) -> dict[str, int]:
     _, _, address, base = os.environ["SHOP_URL"].split("/")
     host, port = address.split(":")
     body = json.dumps(parameters, default=str)
-    headers = f"User-Agent: shop\r\nSlept-Ms: {_Clock.slept_ms}\r\nContent-Length: {len(body)}"
+    paused_ms = int((_Clock.real() - _Clock.replied_at) * 1000)
+    headers = f"Paused-Ms: {paused_ms}\r\nSlept-Ms: {_Clock.slept_ms}\r\nContent-Length: {len(body)}"
     request = f"{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"
     with socket.socket() as connection:
         connection.connect((host, int(port)))
         connection.sendall(request.encode())
         head, _, reply = connection.makefile("rb").read().partition(b"\r\n\r\n")
     _Clock.now_ms += int(head.partition(b"elapsed-ms:")[2].partition(b"\r")[0] or 0)
-    _Clock.thread = _thread.get_ident()
+    _Clock.thread, _Clock.replied_at = _thread.get_ident(), _Clock.real()
     if b'"error"' in reply:
         _Clock.fix_jitter()
     return dict(json.loads(reply))
@@ -146,6 +147,8 @@ class _Clock:
     now_ms = int(os.environ.get("SHOP_CLOCK_MS", 0))
     seed = os.environ.get("SHOP_SEED")
     slept_ms = 0
+    real = staticmethod(time.monotonic)
+    replied_at = time.monotonic()
     # en: The thread that calls the shop. Another thread, such as a watchdog, sleeps in real time.
     # es: El hilo que llama a la tienda. Otro hilo, como uno que vigila el programa, duerme en tiempo real.
     thread = _thread.get_ident()

@@ -6,7 +6,7 @@ use ::std::io::{Read, Write};
 use ::std::net::TcpStream;
 use ::std::sync::Mutex;
 use ::std::thread::{self, ThreadId};
-use ::std::time::Duration;
+use ::std::time::{Duration, Instant};
 
 pub use self::With::{Tickets, Token, Version};
 
@@ -105,11 +105,12 @@ pub fn charge(key: Option<&str>) -> bool {
 /// en: Sends one HTTP request, and returns the JSON object of the reply.
 /// es: Envía una petición HTTP y devuelve el objeto JSON de la respuesta.
 pub fn call(method: &str, path: &str) -> String {
+    let paused_ms = clock(|clock| clock.replied_at).map_or(0, |at| at.elapsed().as_millis());
     let url = variable("SHOP_URL");
     let (address, base) = url.trim_start_matches("http://").split_once('/').expect(&url);
     let mut connection = TcpStream::connect(address).expect(&url);
     let slept = clock(|clock| clock.slept).map(|slept| format!("Slept-Ms: {}\r\n", slept.as_millis()));
-    let headers = format!("User-Agent: shop\r\n{}", slept.unwrap_or_default());
+    let headers = format!("Paused-Ms: {paused_ms}\r\n{}", slept.unwrap_or_default());
     connection
         .write_all(format!("{method} /{base}/{path} HTTP/1.0\r\n{headers}\r\n").as_bytes())
         .expect(&url);
@@ -117,7 +118,7 @@ pub fn call(method: &str, path: &str) -> String {
     connection.read_to_string(&mut reply).expect(&url);
     let elapsed_ms = reply.lines().find_map(|line| line.strip_prefix("elapsed-ms: ")?.parse().ok());
     clock(|clock| clock.elapsed += Duration::from_millis(elapsed_ms.unwrap_or(0)));
-    clock(|clock| clock.thread = Some(thread::current().id()));
+    clock(|clock| (clock.thread, clock.replied_at) = (Some(thread::current().id()), Some(Instant::now())));
     reply.split_once("\r\n\r\n").expect(&reply).1.to_string()
 }
 
@@ -145,6 +146,7 @@ fn variable(name: &str) -> String {
 // es: El resto de este archivo es el reloj del juez. Las respuestas y los sleep lo adelantan al instante.
 struct Clock {
     elapsed: Duration,
+    replied_at: Option<Instant>,
     /// en: None until the program uses this clock.
     /// es: None hasta que el programa usa este reloj.
     slept: Option<Duration>,
@@ -154,7 +156,8 @@ struct Clock {
 }
 
 fn clock<T>(work: impl FnOnce(&mut Clock) -> T) -> T {
-    static CLOCK: Mutex<Clock> = Mutex::new(Clock { elapsed: Duration::ZERO, slept: None, thread: None });
+    static CLOCK: Mutex<Clock> =
+        Mutex::new(Clock { elapsed: Duration::ZERO, replied_at: None, slept: None, thread: None });
     work(&mut CLOCK.lock().expect("no work panics"))
 }
 

@@ -43,8 +43,8 @@ pub(super) struct Held {
     pub(super) call: Result<Call, Problem>,
     /// The sum of the program's sleeps, if it uses the judge's clock.
     pub(super) slept_ms: Option<u64>,
-    /// Whether `shop.py`, `shop.mjs` or `shop.rs` has sent it.
-    pub(super) is_from_helper: bool,
+    /// The real time since the previous reply, if a helper has sent the call.
+    pub(super) paused_ms: Option<u64>,
     /// Takes the reply, and the milliseconds that pass on the judge's clock.
     pub(super) reply_to: oneshot::Sender<(Reply, u64)>,
 }
@@ -84,17 +84,13 @@ async fn sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl I
 
 async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<impl IntoResponse, StatusCode> {
     let line = format!("{} {}", request.method(), request.uri().path());
-    let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
-    let is_from_helper = request.headers().get("user-agent").is_some_and(|agent| agent == "shop");
+    let [slept_ms, paused_ms] =
+        ["slept-ms", "paused-ms"].map(|name| parse(request.headers().get(name)?.to_str().ok()?));
     let call = read(shared.goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
     let (reply_to, reply) = oneshot::channel();
-    shared
-        .judge
-        .send(Held { call, slept_ms, is_from_helper, reply_to })
-        .await
-        .map_err(|_| StatusCode::GONE)?;
+    shared.judge.send(Held { call, slept_ms, paused_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
     let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;
-    let missed_ms = if is_from_helper { 0 } else { elapsed_ms };
+    let missed_ms = if paused_ms.is_some() { 0 } else { elapsed_ms };
     shared.sleeps.lock().expect("no holder panics").add_reply(reply, missed_ms);
     let (status, body) = match reply {
         Reply::Done => (StatusCode::OK, json!({"ok": true})),

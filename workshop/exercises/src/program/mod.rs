@@ -31,9 +31,10 @@ const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 /// A week. A pause that doubles without a cap overflows its number some time after this.
 const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
 
-/// From this time between a reply and the next call, a copy counts as pausing.
+/// From this time between a reply and the next call, a copy counts as pausing. The helper measures it, because on a
+/// busy machine the judge itself can be late in each turn.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The same for a program without a helper. It may start a process, such as curl, for each call.
+/// The same without a helper, as the judge measures it. The program may start a process, such as curl, for each call.
 const PAUSE_WITHOUT_HELPER_MIN: Duration = Duration::from_millis(40);
 
 /// The learner's command.
@@ -237,9 +238,10 @@ impl Running {
         }
         let next = tokio::select! {
             biased;
-            Some(Held { call, slept_ms, is_from_helper, reply_to }) = self.server.calls.recv() => {
+            Some(Held { call, slept_ms, paused_ms, reply_to }) = self.server.calls.recv() => {
                 (self.reply_to, self.slept_ms) = (Some(reply_to), slept_ms);
-                (self.has_helper, self.pause) = (is_from_helper, self.answered_at.elapsed());
+                self.has_helper = paused_ms.is_some();
+                self.pause = paused_ms.map_or(self.answered_at.elapsed(), Duration::from_millis);
                 Next::Call(self.at_its_moment(call?))
             }
             ended = self.process.wait() => ended.map(|()| Next::End)?,
