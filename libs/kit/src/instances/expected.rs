@@ -14,7 +14,7 @@ use crate::health::Remarks;
 /// What has answered at a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Found {
-    /// Nothing has answered, or only with an error that our services or their proxies send, too.
+    /// Nothing has answered, or the answer could have come from our service or from its proxy.
     #[default]
     Unknown,
     Service(String),
@@ -29,6 +29,8 @@ impl Found {
             (Some(service), _) => Self::Service(service),
             (None, StatusCode::MISDIRECTED_REQUEST | StatusCode::TOO_MANY_REQUESTS) => Self::Unknown,
             (None, status) if status.is_server_error() => Self::Unknown,
+            // Releases before 0.6 have no name at `/readyz`. The members of a lock cluster are upgraded one by one.
+            (None, _) if remarks.status == "ready" => Self::Unknown,
             (None, _) => Self::Nameless,
         }
     }
@@ -72,7 +74,9 @@ mod tests {
     fn a_program_without_a_name_is_wrong_only_beside_the_service() {
         for (status, body, [is_wrong_alone, is_wrong_beside]) in [
             (200, r#"{"service": "billing"}"#, [false, false]),
-            (503, r#"{"service": "inventory"}"#, [true, true]),
+            (503, r#"{"service": "inventory", "status": 503}"#, [true, true]),
+            (200, r#"{"status": "ready", "checks": {}}"#, [false, false]),
+            (200, r#"{"status": "UP", "checks": []}"#, [false, true]),
             (200, "ok", [false, true]),
             (404, "<html>", [false, true]),
             (502, "Bad Gateway", [false, false]),

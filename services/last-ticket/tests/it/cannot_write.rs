@@ -131,8 +131,10 @@ async fn a_start_on_a_disk_with_too_little_room_says_so() {
     const START: &str = r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done
         mkfifo "$0-output"; "$@" >"$0-output" 2>/dev/null & exec 3<"$0-output"; read ready <&3; kill $!; wait
         head -c ${ROOM}K /dev/zero >"$0/room"; cat /dev/zero >"$0/filler" 2>/dev/null; rm "$0/room"; exec "$@""#;
+    let cases = [("0", "its disk is full"), ("240", "the shop cannot sell yet")];
+    // The second case waits for seconds, until the start gives its warning.
     let cases =
-        [("0", "its disk is full"), ("240", "the shop cannot sell yet")].map(async |(room, words)| {
+        cases.into_iter().take(if thorough::enabled!() { 2 } else { 1 }).map(async |(room, words)| {
             let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports());
             let data = dir.path().join("data");
             std::fs::create_dir(&data).unwrap();

@@ -18,7 +18,7 @@ pub(crate) struct Lengths(Arc<Mutex<HashMap<u64, u64>>>);
 pub(super) struct Sleeps {
     lengths: Lengths,
     seen: DefaultHasher,
-    /// The time of calls that the program has sent with a client of its own, which does not move the clock.
+    /// The time of calls that the program has sent with its own HTTP client. Their replies have not moved its clock.
     missed_ms: u64,
 }
 
