@@ -80,8 +80,8 @@ pub struct Config {
 /// Where the files of the page come from.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PageArgs {
-    /// Serve the page from this folder, such as services/boxoffice/src/page, so that an edit needs only a reload [default: the
-    /// page inside this program]
+    /// Serve the page from this folder, such as page/public, so that an edit needs only a reload
+    /// [default: the page inside this program]
     // Clap's parser of paths would refuse an empty variable, which counts as not set.
     #[arg(long, env = "PAGE_DIR", value_name = "DIR", value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub page_dir: Option<PathBuf>,

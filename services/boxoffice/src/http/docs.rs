@@ -25,7 +25,7 @@ pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
     .supported_submit_methods(Vec::<String>::new())
     // The default is a server on the internet.
     .validator_url("none");
-    let start = async || ([(header::CONTENT_TYPE, SCRIPT)], include_str!("../page/docs.js"));
+    let start = async || ([(header::CONTENT_TYPE, SCRIPT)], ticketing_page::DOCS_SCRIPT);
     Router::new()
         .merge(SwaggerUi::new("/docs"))
         .route("/docs/swagger-initializer.js", get(start))

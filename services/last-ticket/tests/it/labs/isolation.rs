@@ -98,7 +98,7 @@ async fn two_learners_measure_the_published_tables_beside_the_tables_of_a_user()
     assert_eq!(number("select available + (select count(*) from ticket) from event", &mut user).await, 7);
     assert_eq!(number(SCHEMAS, &mut user).await, 0);
 
-    let talk = read(repository, "services/boxoffice/src/page/talk/isolation-table.js");
+    let talk = read(repository, "page/public/talk/isolation-table.js");
     for row in &measured[..3] {
         assert!(talk.contains(&format!(" {}: [{}],", row[0], tickets(row))), "{row:?}\n{talk}");
     }

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 
 const RUST = ["services/inventory/src/store/section.rs", "libs/guard/src/fence.rs"]
-  .map((path) => readFileSync(new URL(`../../../../${path}`, import.meta.url), "utf8")).join();
+  .map((path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8")).join();
 const statement = (name) => new RegExp(`const ${name}: &str = "([^"]+)"`).exec(RUST)[1];
 const STATEMENTS = {
   "sell-twice": { "none": "PLAIN", "raft-unfenced": "PLAIN", "raft": "FENCED", "database": "CONDITIONAL", "transaction": "PLAIN", "serializable": "PLAIN" },

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test from "node:test";
 
-const source = readFileSync(new URL("../../src/page/verdicts.js", import.meta.url), "base64");
+const source = readFileSync(new URL("../public/verdicts.js", import.meta.url), "base64");
 const { judgeCluster, judgeSeat, lookOf, sideBySide } = await import(`data:text/javascript;base64,${source}`);
 const CASES = 5000;
 

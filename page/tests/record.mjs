@@ -36,7 +36,7 @@ for (const [name, record, language] of [["talk.gif", recordAnimation], ["talk.pd
   await withShop(async (world) => {
     const bytes = await record(world, language);
     assert(bytes.length < BYTES_MAX[name.split(".").at(-1)], `${name} has ${bytes.length} bytes`);
-    writeFileSync(new URL(`../../../../docs/${name}`, import.meta.url), bytes);
+    writeFileSync(new URL(`../../docs/${name}`, import.meta.url), bytes);
     console.log(`docs/${name}: ${bytes.length} bytes`);
   });
 }

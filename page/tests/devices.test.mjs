@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import test from "node:test";
-import en from "../../src/page/talk/script/en.js";
+import en from "../public/talk/script/en.js";
 import { PHONE, PROJECTOR, shows, withShop } from "./browser.mjs";
 import { checkLayout } from "./layout.mjs";
 import { startProxy } from "./proxy.mjs";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import en from "../../src/page/talk/script/en.js";
+import en from "../public/talk/script/en.js";
 import { PHONE, PROJECTOR, press, shows, withShop } from "./browser.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { eventually } from "./shop.mjs";

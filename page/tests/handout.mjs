@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { fileURLToPath } from "node:url";
-import en from "../../src/page/talk/script/en.js";
-import es from "../../src/page/talk/script/es.js";
+import en from "../public/talk/script/en.js";
+import es from "../public/talk/script/es.js";
 import { withShop } from "./browser.mjs";
 import { checkFigures, hasMissedRace, play, pressKey, settled } from "./talk.mjs";
 

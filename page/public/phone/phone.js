@@ -3,7 +3,7 @@
 // That is the newest of three: the poll, the vote on a scene, and the sale to the room. What was replaced once does not come
 // back. All times are the shop's, so a phone's own clock may be wrong.
 //
-// This file and all that it imports must run on iOS 15.0. services/boxoffice/tests/page/devices.test.mjs lists what is missing there.
+// This file and all that it imports must run on iOS 15.0. page/tests/devices.test.mjs lists what is missing there.
 //
 // benchmarks/phones makes the same requests at the same intervals. Change both together.
 

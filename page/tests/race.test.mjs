@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import test from "node:test";
 import { allMoments } from "./race-orders.mjs";
 
-const source = (name) => readFileSync(new URL(`../../src/page/pictures/${name}`, import.meta.url), "base64");
+const source = (name) => readFileSync(new URL(`../public/pictures/${name}`, import.meta.url), "base64");
 const { rowsOf } = await import(`data:text/javascript;base64,${source("race-rows.js")}`);
 const { LETTERS, excerptOf } = await import(`data:text/javascript;base64,${source("race-sql.js")}`);
 

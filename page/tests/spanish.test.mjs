@@ -7,7 +7,7 @@ import { openTab, press, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { eventually } from "./shop.mjs";
 
-const SOURCE = new URL("../../src/", import.meta.url);
+const SOURCE = new URL("../public/", import.meta.url);
 const read = (path) => readFileSync(new URL(path, SOURCE), "utf8");
 const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 /** The same in both languages. */
@@ -25,8 +25,8 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
   await t.test("every text of the HTML and of the code has a translation, and phones do not load those of Explore", async () => {
     const [texts, shared] = [[], []];
     // The script of the talk has its own file for each language, and requirements.js has both.
-    for (const name of readdirSync(new URL("page", SOURCE), { recursive: true }).filter((name) => /^(?!talk\/script).*\.(html|js)$/.test(name))) {
-      const [text, list] = [read(`page/${name}`), ONLY_EXPLORE.test(name) ? texts : shared];
+    for (const name of readdirSync(SOURCE, { recursive: true }).filter((name) => /^(?!talk\/script).*\.(html|js)$/.test(name))) {
+      const [text, list] = [read(name), ONLY_EXPLORE.test(name) ? texts : shared];
       if (name.endsWith(".html")) {
         const html = text.replace(/<(code|noscript)\b.*?<\/\1>/g, "<>");
         list.push(...found(html, />\s*([^<>]*?[a-z][^<>]*?)\s*</gi), ...found(html, /(?:aria-label|placeholder|title)="(.+?)"/g));
@@ -51,7 +51,7 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
   await t.test("both languages call a server of the lock cluster a member", async () => {
     // By the previous test, these tables have each text of the page in both languages.
     const texts = await page.evaluate(async () => Object.entries((await import("/assets/words.js")).SPANISH).flat());
-    texts.push(...["en", "es"].flatMap((language) => read(`page/talk/script/${language}.js`).split("\n")));
+    texts.push(...["en", "es"].flatMap((language) => read(`talk/script/${language}.js`).split("\n")));
     assert.deepEqual(texts.filter((text) => /(?<!-)\bnod[eo]s?\b/i.test(text)), []);
   });
 
@@ -73,7 +73,7 @@ test("the Spanish page", (t) => withShop(async ({ shop, visit }) => {
 
   await t.test("every error of the server has a translation", async () => {
     // A test of the front door checks that this list has each error that the code can make.
-    const names = found(read("domain/problems.md"), /^\| `([a-z-]+)` \|/gm);
+    const names = found(read("../../services/boxoffice/src/domain/problems.md"), /^\| `([a-z-]+)` \|/gm);
     assert(names.length > 90);
     await page.route("**/problem/*", (route) => {
       const type = `/problems/${route.request().url().split("/").pop()}`;

@@ -3,5 +3,5 @@
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 
 fn main() {
-    println!("cargo::rerun-if-changed=src/page");
+    println!("cargo::rerun-if-changed=public");
 }

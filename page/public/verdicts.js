@@ -1,6 +1,6 @@
 // What the page may claim, from what it knows. Green needs evidence, and nothing on the screen may contradict it.
 //
-// These functions only compute. `services/boxoffice/tests/page/verdicts.test.mjs` gives them generated clusters, rounds and sales.
+// These functions only compute. `page/tests/verdicts.test.mjs` gives them generated clusters, rounds and sales.
 
 /**
  * @typedef {{ id: number, role: string, term: number }} Status

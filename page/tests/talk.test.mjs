@@ -3,9 +3,9 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import { TICKETS } from "../../src/page/talk/isolation-table.js";
-import en from "../../src/page/talk/script/en.js";
-import es from "../../src/page/talk/script/es.js";
+import { TICKETS } from "../public/talk/isolation-table.js";
+import en from "../public/talk/script/en.js";
+import es from "../public/talk/script/es.js";
 import { PHONE, PROJECTOR, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
