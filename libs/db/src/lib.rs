@@ -76,7 +76,8 @@ pub use errors::{
 };
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;
-pub use postgres::{connect_to_postgres, installed_postgres};
+pub use postgres::connect_to_postgres;
+pub use service_kit::installed_postgres;
 pub use sqlite::sqlite_url;
 pub use ticketing_migrations::Migrations;
 pub use tx::{Ended, Tx};

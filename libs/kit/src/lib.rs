@@ -15,6 +15,7 @@
 //! | [`service`] | turns the routes of a service into a complete HTTP service |
 //! | [`server`] | binds, serves, drains; [`Slots`] decides which connection is closed when a port is full |
 //! | [`free_ports`], [`ReservedPort`] | finds free ports, and keeps a port for a server that starts later |
+//! | [`installed_postgres`] | finds the programs of a PostgreSQL server on this computer |
 //! | [`ready`] | waits until another service is ready |
 //! | [`Tasks`], [`repeat`] | work that must finish although the client has disconnected, and workers |
 //! | [`metrics`], [`telemetry`], [`traces`] | Prometheus metrics, logs, OpenTelemetry traces |
@@ -47,6 +48,7 @@ pub mod faults;
 mod health;
 pub mod hosts;
 mod identity;
+mod installed;
 pub mod instances;
 pub mod limits;
 mod lookups;
@@ -73,6 +75,7 @@ pub use effect::{Effect, FaultSpec};
 pub use extract::{ApiJson, ApiPath, ApiQuery};
 pub use faults::{Faults, RequestFault};
 pub use hosts::Hosts;
+pub use installed::installed_postgres;
 pub use kit_text::{Secret, input, secret, table, table_of_numbers};
 pub use machine::Machine;
 pub use metrics::Metrics;

@@ -1,70 +1,14 @@
-//! Helpers for the tests of all crates. They panic to fail a test.
+//! Helpers for the tests of all crates, in layers.
 //!
-//! * [`eventually`] waits for a condition instead of sleeping.
-//! * [`send`] sends a request, and returns its [`Reply`].
-//! * [`Breakpoint`] holds requests, so that a test chooses their order.
-//! * [`free_ports`] finds ports for programs.
-//! * [`for_each_engine!`] runs a test on SQLite and on PostgreSQL ([`TestDb`]).
-//! * [`check_documented`] compares the errors in an OpenAPI document with the real ones.
-//! * [`check_flags`] checks that every flag has an environment variable and a help text.
-//! * [`break_commits`] makes a PostgreSQL server close the connection during a commit.
-//! * [`EXPLAIN_PREPARED`] and [`looks_up_by`] check the plan of a prepared statement.
-//! * [`cut_after`] cancels a future at one of its await points.
-//! * [`LockCluster`] runs lock nodes inside the test.
-//! * [`LockServer`] starts Redis, etcd or Consul.
-//! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags without them.
-//! * [`Program`] waits for a real program, and stops or kills it.
-//! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
-//! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
-//! * [`sample()`] chooses the cases of the quick run.
-//! * [`skip()`] reports a test that lacks a program.
-#![allow(clippy::print_stderr, reason = "the test harness captures it")]
+//! Cargo compiles a test again when any of its dependencies changes. So a crate depends only on the layer that its tests need,
+//! and its `Cargo.toml` gives that layer the name `testkit`:
+//!
+//! | package | has | depends on |
+//! |---|---|---|
+//! | `testkit-core` | waiting, requests, breakpoints, ports, programs | `service-kit` |
+//! | `testkit-db` | the core, and SQLite and PostgreSQL for a test | also `sqlx` |
+//! | `testkit-cluster` | the core, and a lock cluster inside a test | also `lock-node` |
+//! | `testkit` | all three | |
 
-mod breakpoint;
-mod command;
-mod commits;
-mod cut;
-mod database;
-mod documented;
-mod eventually;
-mod flags;
-mod lock_cluster;
-mod lock_server;
-mod outputs;
-mod plans;
-mod program;
-mod replication;
-mod reply;
-mod sample;
-mod server;
-mod signals;
-mod skip;
-mod tools;
-mod wall_clock;
-
-pub use breakpoint::Breakpoint;
-pub use command::{binary, blocking_command, command, inherited};
-pub use commits::{break_commits, mend_commits};
-pub use cut::cut_after;
-pub use database::{TestDb, each_engine, own_postgres, postgres, sqlite};
-pub use documented::check_documented;
-pub use eventually::{eventually, found_within, wait_ready};
-pub use flags::{check_flags, parse_flags, try_parse_flags};
-pub use lock_cluster::{LockCluster, lock_members};
-pub use lock_server::LockServer;
-pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
-pub use plans::{EXPLAIN_PREPARED, looks_up_by};
-pub use program::{Program, free_ports};
-pub use reply::{Reply, send, try_send};
-pub use sample::sample;
-pub use signals::{has_ended, signal};
-pub use skip::{shell_lacks, skip, skip_on_this_system};
-pub use tools::{Tool, python};
-pub use wall_clock::WallClock;
-
-/// Raises the limit of open files for tests that use a database or a port. A shell of macOS allows 256, and the tests that run
-/// at the same time share them.
-fn allow_many_files() {
-    static RAISED: std::sync::Once = std::sync::Once::new();
-    RAISED.call_once(service_kit::limits::raise_nofile);
-}
+pub use testkit_cluster::{LockCluster, lock_members};
+pub use testkit_db::*;

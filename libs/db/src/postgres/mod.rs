@@ -10,7 +10,6 @@
 mod agreement;
 mod create;
 mod hosts;
-mod installed;
 mod names;
 mod parameters;
 mod password_file;
@@ -26,7 +25,6 @@ use kit_text::postgres_url;
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
-pub use self::installed::installed_postgres;
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
 use self::{hosts::Hosts, parameters::Parameters};
 use crate::{

@@ -6,9 +6,8 @@
 
 use sqlx::{AssertSqlSafe, Connection as _};
 
-use crate::Tool;
 use crate::server::{Database, given_url};
-use crate::skip::{shell_lacks, skip};
+use crate::{Tool, shell_lacks, skip};
 
 /// Services that run inside the test read these, as psql does, and the URL of a test does not override them. It does
 /// override the usual ones, such as `PGHOST` and `PGUSER`.
@@ -138,7 +137,7 @@ pub async fn each_engine() -> Vec<TestDb> {
 
 /// Creates two tests for each function: `<name>::on_sqlite` and `<name>::on_postgres`.
 ///
-/// ```ignore
+/// ```text
 /// testkit::for_each_engine! {
 ///     async fn a_hold_is_placed_once(db: testkit::TestDb) {
 ///         let store = Store::connect(db.url()).await.unwrap();

@@ -1,4 +1,6 @@
-//! A lock cluster inside the test's process: real nodes, with ports on the loopback and files in a temporary folder.
+//! The layer of `testkit` for tests with a lock cluster. It includes all of [`testkit_core`].
+//!
+//! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a temporary folder.
 //!
 //! A test names a node by its place, from 0. The node at place 0 has the id 1.
 
@@ -7,9 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use lock_node::{Member, Node, NodeConfig};
 use tempfile::TempDir;
-
-use crate::eventually::eventually;
-use crate::program::free_ports;
+pub use testkit_core::*;
 
 /// Long enough for an election on a busy machine.
 const LEADER_WITHIN: Duration = Duration::from_secs(60);

@@ -97,7 +97,7 @@ impl Tool {
         let mut in_path = std::env::split_paths(&path).map(|folder| folder.join(self.program));
         let in_path = in_path.find(|file| file.is_file());
         let places = match self.program {
-            "postgres" => [service_db::installed_postgres().map(|bin| bin.join("postgres")), None],
+            "postgres" => [service_kit::installed_postgres().map(|bin| bin.join("postgres")), None],
             // The `PATH` of an ordinary user lacks this folder on Debian.
             "pgbouncer" => [in_path, Some("/usr/sbin/pgbouncer".into())],
             // That of a Linux distribution is optimised, and starts faster than one that a version manager has compiled.

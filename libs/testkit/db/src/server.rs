@@ -260,7 +260,7 @@ pub(crate) fn given_url() -> Option<String> {
 
 /// Returns the folder with the programs of the installed server.
 fn installed() -> anyhow::Result<PathBuf> {
-    let bin = service_db::installed_postgres().context("PostgreSQL is not installed")?;
+    let bin = service_kit::installed_postgres().context("PostgreSQL is not installed")?;
     for client in ["pg_basebackup", "psql"] {
         ensure!(bin.join(client).is_file(), "{} has no {client}", bin.display());
     }
