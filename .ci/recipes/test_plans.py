@@ -1,4 +1,8 @@
-"""Counts the rows that PostgreSQL reads for a sale and its cancellation. `benchmarks/sql-shop` measures the time."""
+"""Counts the rows that PostgreSQL reads for a sale and its cancellation. `benchmarks/sql-shop` measures the time.
+
+The `select` reads only the seats that it takes, but it must skip the deleted rows of `free_seat` until a vacuum removes them.
+180,000 such rows add about a millisecond to a sale, or tens of milliseconds while a transaction stays open for hours.
+"""
 
 import manual
 import pytest
