@@ -1,0 +1,73 @@
+"""Starts `last-ticket` for a benchmark, waits until it can sell, and stops it afterwards.
+
+The shop gets free ports, and none of the caller's variables. Its log goes to the standard error as it is written, so the reason
+for a failure is on the screen. Its standard output is shown only if the shop or the benchmark fails.
+"""
+
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+# With port 0, the system chooses a free one.
+INNER_PORTS = ["--gateway-port=0", "--checkout-ports=0,0", "--inventory-ports=0,0", "--billing-ports=0,0",
+               "--lock-client-ports=0,0,0", "--lock-peer-ports=0,0,0"]
+READY_LINE = re.compile(r"^ready http://127\.0\.0\.1:(\d+)\D", re.MULTILINE)
+READY_WITHIN_S, STOP_WITHIN_S = 120, 30
+
+
+@dataclass(frozen=True)
+class LocalShop:
+    """The id of the shop's process, and the port of its front door on 127.0.0.1."""
+
+    pid: int
+    port: int
+
+
+@contextmanager
+def running(program: str | Path, variables: Mapping[str, str], data_dir: Path | None = None, port: int = 0) -> Iterator[LocalShop]:
+    """Yields a shop that is ready. Without `data_dir`, its data is in a temporary folder."""
+    with tempfile.TemporaryDirectory() as folder:
+        command = [str(program), f"--data-dir={data_dir or Path(folder, 'data')}", f"--port={port}", *INNER_PORTS]
+        # A file, because a pipe that is not read would block the shop when it is full.
+        output = Path(folder, "output")
+        with output.open("w") as file:
+            try:
+                process = subprocess.Popen(command, env=variables, stdout=file)
+            except OSError as error:
+                raise SystemExit(f"cannot start {program}: {error.strerror}") from None
+        try:
+            yield LocalShop(process.pid, wait_until_ready(process, output))
+        except (Exception, SystemExit):
+            if text := output.read_text(errors="replace").strip():
+                print(f"The shop has printed:\n{text}\n", file=sys.stderr)
+            raise
+        finally:
+            stop(process)
+
+
+def wait_until_ready(process: subprocess.Popen[bytes], output: Path) -> int:
+    """Returns the port of the front door. It reads the shop's own line, because another shop may answer on a port."""
+    deadline = time.monotonic() + READY_WITHIN_S
+    while not (ready := READY_LINE.search(output.read_text(errors="replace"))):
+        if process.poll() is not None:
+            raise SystemExit(f"the shop has exited with {process.returncode} before it was ready")
+        if time.monotonic() > deadline:
+            raise SystemExit(f"the shop was not ready within {READY_WITHIN_S} seconds")
+        time.sleep(0.05)
+    return int(ready[1])
+
+
+def stop(process: subprocess.Popen[bytes]) -> None:
+    process.terminate()
+    try:
+        process.wait(STOP_WITHIN_S)
+    except subprocess.TimeoutExpired:
+        print(f"the shop has not stopped within {STOP_WITHIN_S} seconds, and is killed", file=sys.stderr)
+        process.kill()
+        process.wait()
