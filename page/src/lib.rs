@@ -17,6 +17,8 @@ pub fn file(name: &str) -> Option<&'static [u8]> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::{Path, PathBuf};
+
     use super::*;
 
     /// Returns the name and the content of each text file in this folder and below it.
