@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use lock_client::ClientConfig;
 use ticketing_types::Strategy;
+use ticketing_types::strategy::Server;
 
 use crate::{GuardArgs, Guards};
 
@@ -16,6 +17,7 @@ const PROBE_WAIT: Duration = Duration::from_secs(1);
 pub struct ServerProbe {
     guards: Guards,
     strategy: Strategy,
+    server: Server,
     name: String,
 }
 
@@ -26,14 +28,13 @@ impl GuardArgs {
     /// A URL is not valid, or the default strategy lacks its server. The error names the flag.
     pub fn check(&self, database_url: &str) -> anyhow::Result<()> {
         let (strategy, guards) = (self.strategy, self.without_database()?);
-        let is_served = match strategy {
+        let Some(server) = strategy.server() else { return Ok(()) };
+        let is_served = match server {
             // The database layer explains a URL that is neither.
-            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
-                !database_url.trim().starts_with("sqlite:")
-            }
+            Server::Postgres => !database_url.trim().starts_with("sqlite:"),
             _ => guards.offers(strategy),
         };
-        let (server, flag) = server_of(strategy);
+        let flag = server.flag();
         ensure!(
             is_served,
             "--strategy {strategy} needs {server}: name it with {flag}, or choose another strategy"
@@ -46,16 +47,15 @@ impl GuardArgs {
     /// # Errors
     /// A URL is not valid.
     pub fn server_probe(&self, instance: &str) -> anyhow::Result<Option<ServerProbe>> {
-        if !matches!(
-            self.strategy,
-            Strategy::Redis | Strategy::RedisChecked | Strategy::Etcd | Strategy::Consul
-        ) {
-            return Ok(None);
-        }
+        let server = match self.strategy.server() {
+            // The lock cluster and the database have their own checks of readiness.
+            None | Some(Server::LockCluster | Server::Postgres) => return Ok(None),
+            Some(server) => server,
+        };
         // The prefix of the real locks, because a server may allow no other. The number separates instances of one name.
         let name = format!("event/probe:{instance}:{}", std::process::id());
         let guards = self.without_database()?.passing_on(Duration::ZERO);
-        Ok(Some(ServerProbe { guards, strategy: self.strategy, name }))
+        Ok(Some(ServerProbe { guards, strategy: self.strategy, server, name }))
     }
 
     fn without_database(&self) -> anyhow::Result<Guards> {
@@ -70,23 +70,10 @@ impl ServerProbe {
     /// # Errors
     /// The server did not grant it. The error names the flag.
     pub async fn run(self) -> anyhow::Result<()> {
-        let (strategy, (server, flag)) = (self.strategy, server_of(self.strategy));
+        let (strategy, server, flag) = (self.strategy, self.server, self.server.flag());
         let entered = self.guards.enter(strategy, &[self.name], PROBE_WAIT).await;
         entered.map(drop).map_err(|error| {
             anyhow!("--strategy {strategy} needs {server}, and the one in {flag} grants no lock: {error}")
         })
-    }
-}
-
-/// Returns what a strategy with a server needs, and the flag for that.
-fn server_of(strategy: Strategy) -> (&'static str, &'static str) {
-    match strategy {
-        Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
-            ("a PostgreSQL server", "--database-url")
-        }
-        Strategy::Redis | Strategy::RedisChecked => ("a Redis server", "--redis-url"),
-        Strategy::Etcd => ("an etcd cluster", "--etcd-urls"),
-        Strategy::Consul => ("a Consul agent", "--consul-url"),
-        _ => ("a lock cluster", "--lock-urls"),
     }
 }

@@ -4,7 +4,7 @@
 //! [`Guards::enter`] before it reads. That waits for the lock, if the strategy has one, and returns
 //! an [`Entry`]. The request holds the lock until it drops the entry.
 //!
-//! `lib.rs` has the table of all strategies, and the folder `strategy` has the locks themselves.
+//! [`Strategy::properties`] is the table of all strategies, and the folder `strategy` has the locks.
 //! `guards/setup.rs` builds the [`Guards`] when a service starts.
 
 mod setup;
@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use service_db::{Db, Engine};
+use ticketing_types::strategy::{Check, Lock, Scope, Server};
 use ticketing_types::{ChargeStrategy, Strategy};
 use tokio::time::timeout;
 use tracing::{Instrument as _, Span};
@@ -125,17 +126,13 @@ impl Guards {
 
     /// Whether this instance has the server or the database that a strategy needs.
     pub fn offers(&self, strategy: Strategy) -> bool {
-        match strategy {
-            Strategy::None | Strategy::Process | Strategy::Atomic | Strategy::Optimistic => true,
-            Strategy::Raft | Strategy::RaftUnfenced | Strategy::RaftEarly | Strategy::RaftGlobal => {
-                self.raft.is_some()
-            }
-            Strategy::Redis | Strategy::RedisChecked => self.redis.is_some(),
-            Strategy::Etcd => self.etcd.is_some(),
-            Strategy::Consul => self.consul.is_some(),
-            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
-                matches!(self.db.as_ref().map(Db::engine), Some(Engine::Postgres))
-            }
+        match strategy.server() {
+            None => true,
+            Some(Server::LockCluster) => self.raft.is_some(),
+            Some(Server::Redis) => self.redis.is_some(),
+            Some(Server::Etcd) => self.etcd.is_some(),
+            Some(Server::Consul) => self.consul.is_some(),
+            Some(Server::Postgres) => matches!(self.db.as_ref().map(Db::engine), Some(Engine::Postgres)),
         }
     }
 
@@ -153,22 +150,22 @@ impl Guards {
 
     /// Takes the kind of lock that this strategy uses.
     async fn lock(&self, strategy: Strategy, names: &[String], wait: Duration) -> Result<Held, GuardError> {
-        match strategy {
-            Strategy::None | Strategy::Atomic | Strategy::Optimistic => Ok(Held::Nothing),
-            Strategy::Process => match timeout(wait, self.mutexes.lock(names)).await {
+        match strategy.properties().lock {
+            Lock::NoLock => Ok(Held::Nothing),
+            Lock::Mutex => match timeout(wait, self.mutexes.lock(names)).await {
                 Ok(guards) => Ok(Held::Mutexes { _guards: guards }),
                 Err(_elapsed) => Err(GuardError::WaitTimeout),
             },
-            Strategy::Raft | Strategy::RaftUnfenced | Strategy::RaftEarly => {
-                lock_at(&self.raft, "--lock-urls", names, wait).await
+            Lock::Cluster(Scope::PerEvent | Scope::OnlyTheRead) => {
+                lock_at(&self.raft, Server::LockCluster, names, wait).await
             }
-            Strategy::RaftGlobal => lock_at(&self.raft, "--lock-urls", &raft_global::names(), wait).await,
-            Strategy::Redis | Strategy::RedisChecked => {
-                lock_at(&self.redis, "--redis-url", names, wait).await
+            Lock::Cluster(Scope::WholeShop) => {
+                lock_at(&self.raft, Server::LockCluster, &raft_global::names(), wait).await
             }
-            Strategy::Etcd => lock_at(&self.etcd, "--etcd-urls", names, wait).await,
-            Strategy::Consul => lock_at(&self.consul, "--consul-url", names, wait).await,
-            Strategy::Row | Strategy::Advisory | Strategy::Transaction | Strategy::Serializable => {
+            Lock::Redis => lock_at(&self.redis, Server::Redis, names, wait).await,
+            Lock::Etcd => lock_at(&self.etcd, Server::Etcd, names, wait).await,
+            Lock::Consul => lock_at(&self.consul, Server::Consul, names, wait).await,
+            Lock::Row | Lock::Advisory | Lock::Transaction(_) => {
                 let (db, queues) = (self.db.as_ref(), &self.db_queues);
                 // Boxed: this future is large, and would be copied with each request of every strategy.
                 let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, names, wait));
@@ -178,30 +175,28 @@ impl Guards {
     }
 }
 
-/// Takes a lock of a lock service. If the service is not configured, the error names its `flag`.
+/// Takes a lock of a lock service. If the service is not configured, the error names its flag.
 async fn lock_at(
     service: &Option<Turns>,
-    flag: &str,
+    server: Server,
     names: &[String],
     wait: Duration,
 ) -> Result<Held, GuardError> {
     match service {
         Some(service) => service.take(names, wait).await.map(Held::Turn),
         None => Err(GuardError::NotConfigured(format!(
-            "this strategy needs a server; start the shop with {flag}"
+            "this strategy needs a server; start the shop with {}",
+            server.flag()
         ))),
     }
 }
 
 /// Returns what the write of this strategy must check.
 fn write_rule(strategy: Strategy, fencing_token: Option<u64>) -> WriteRule {
-    match (strategy, fencing_token) {
-        (Strategy::Raft, Some(token)) => WriteRule::Fenced(token),
-        (Strategy::Atomic, _) => WriteRule::Conditional,
-        // PostgreSQL itself refuses a write whose read is outdated.
-        (Strategy::Serializable, _) => WriteRule::Plain,
-        _ if strategy.never_oversells() => WriteRule::CompareVersion,
-        // The other strategies exist to show what happens without a check.
-        _ => WriteRule::Plain,
+    match strategy.properties().check {
+        Check::Nothing => WriteRule::Plain,
+        Check::Version => WriteRule::CompareVersion,
+        Check::Token => fencing_token.map_or(WriteRule::CompareVersion, WriteRule::Fenced),
+        Check::Condition => WriteRule::Conditional,
     }
 }

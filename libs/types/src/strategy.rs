@@ -1,10 +1,15 @@
 //! The three switches of the laboratory: what protects the seats, what protects the money, and how payment keys are made.
+//!
+//! [`Strategy::properties`] is the table that shows how the strategies differ.
+
+mod properties;
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::properties::{Check, Isolation, Lock, MenuPlace, Oversells, Properties, Scope, Server};
 use crate::Invalid;
 
 /// Defines an enum whose variants have the same names in JSON, in headers and in databases.
@@ -107,28 +112,38 @@ names!(
 );
 
 impl Strategy {
+    /// The table of all strategies: which lock a request takes, what its write checks, and when it
+    /// can sell a seat twice. `strategy/properties.rs` explains each value.
+    #[rustfmt::skip]
+    pub fn properties(self) -> Properties {
+        use {Check::*, Isolation::*, Lock::*, MenuPlace::*, Oversells::*, Scope::*};
+
+        let (lock, check, oversells, menu, summary) = match self {
+            // strategy            lock                        check      oversells       menu    summary
+            Self::None         => (NoLock,                     Nothing,   OnOverlap,      Top,    "no protection"),
+            Self::Process      => (Mutex,                      Nothing,   IfTwoInstances, Top,    "a local mutex"),
+            Self::Raft         => (Cluster(PerEvent),          Token,     Never,          Top,    "the lock cluster"),
+            Self::RaftUnfenced => (Cluster(PerEvent),          Nothing,   IfPaused,       Top,    "only a lock"),
+            Self::RaftEarly    => (Cluster(OnlyTheRead),       Nothing,   OnOverlap,      Bottom, "unlocks too early"),
+            Self::RaftGlobal   => (Cluster(WholeShop),         Version,   Never,          Bottom, "one lock for all"),
+            Self::Optimistic   => (NoLock,                     Version,   Never,          Middle, "version check"),
+            Self::Atomic       => (NoLock,                     Condition, Never,          Top,    "conditional update"),
+            Self::Row          => (Row,                        Version,   Never,          Middle, "select … for update"),
+            Self::Advisory     => (Advisory,                   Version,   Never,          Middle, "a PostgreSQL lock"),
+            Self::Transaction  => (Transaction(ReadCommitted), Nothing,   OnOverlap,      Middle, "read committed"),
+            Self::Serializable => (Transaction(Serializable),  Nothing,   Never,          Middle, "a strict transaction"),
+            Self::Redis        => (Redis,                      Nothing,   IfKeyIsLost,    Middle, "a key that expires"),
+            Self::RedisChecked => (Redis,                      Version,   Never,          Middle, "key and version"),
+            Self::Etcd         => (Etcd,                       Version,   Never,          Middle, "a lock with a lease"),
+            Self::Consul       => (Consul,                     Version,   Never,          Middle, "a key with a session"),
+        };
+        Properties { lock, check, oversells, menu, summary }
+    }
+
     /// Whether this strategy promises that no seat is sold twice. If the others break nothing, the race was "not
-    /// reproduced", not "passed". `raft-unfenced` and `redis` are right until a holder is paused.
+    /// reproduced", not "passed".
     pub fn never_oversells(self) -> bool {
-        // Without a default: any buyer may choose such a strategy, and the page shows it as safe.
-        match self {
-            Self::None
-            | Self::Process
-            | Self::RaftUnfenced
-            | Self::RaftEarly
-            | Self::Redis
-            | Self::Transaction => false,
-            Self::Raft
-            | Self::RaftGlobal
-            | Self::Optimistic
-            | Self::Atomic
-            | Self::Row
-            | Self::Advisory
-            | Self::Etcd
-            | Self::Consul
-            | Self::Serializable
-            | Self::RedisChecked => true,
-        }
+        self.properties().oversells == Oversells::Never
     }
 
     /// The earlier name of [`Strategy::never_oversells`].
@@ -138,43 +153,46 @@ impl Strategy {
 
     /// Whether a request waits for a lock before it reads the stock.
     pub fn takes_lock(self) -> bool {
-        !matches!(self, Self::None | Self::Atomic | Self::Optimistic | Self::Transaction | Self::Serializable)
+        !matches!(self.properties().lock, Lock::NoLock | Lock::Transaction(_))
+    }
+
+    /// Whether a request takes no lock, and reads again if another one has written since its read.
+    pub fn is_optimistic(self) -> bool {
+        !self.takes_lock() && self.never_oversells() && self.properties().check != Check::Condition
+    }
+
+    /// Returns the server that this strategy needs, if any.
+    pub fn server(self) -> Option<Server> {
+        match self.properties().lock {
+            Lock::NoLock | Lock::Mutex => None,
+            Lock::Cluster(_) => Some(Server::LockCluster),
+            Lock::Redis => Some(Server::Redis),
+            Lock::Etcd => Some(Server::Etcd),
+            Lock::Consul => Some(Server::Consul),
+            Lock::Row | Lock::Advisory | Lock::Transaction(_) => Some(Server::Postgres),
+        }
     }
 
     /// Whether the read and the write are in one transaction of PostgreSQL. A shop on SQLite does not offer these.
     pub fn needs_postgres(self) -> bool {
-        matches!(self, Self::Row | Self::Advisory | Self::Transaction | Self::Serializable)
+        self.server() == Some(Server::Postgres)
     }
 
     /// Returns a few English words that explain the strategy. The menus of the page show them behind its name.
     pub fn summary(self) -> &'static str {
-        match self {
-            Self::None => "no protection",
-            Self::Process => "a local mutex",
-            Self::Raft => "the lock cluster",
-            Self::RaftUnfenced => "only a lock",
-            Self::RaftEarly => "unlocks too early",
-            Self::RaftGlobal => "one lock for all",
-            Self::Optimistic => "version check",
-            Self::Atomic => "conditional update",
-            Self::Row => "select … for update",
-            Self::Advisory => "a PostgreSQL lock",
-            Self::Redis => "a key that expires",
-            Self::Etcd => "a lock with a lease",
-            Self::Consul => "a key with a session",
-            Self::Transaction => "read committed",
-            Self::Serializable => "a strict transaction",
-            Self::RedisChecked => "key and version",
-        }
+        self.properties().summary
     }
 
-    /// Returns how the money is protected if the request does not say.
+    /// Returns how the money is protected if the request does not say: by the same kind of lock as
+    /// the seats, if checkout and billing have that kind.
     pub fn default_charge_strategy(self) -> ChargeStrategy {
-        match self {
-            Self::None => ChargeStrategy::None,
-            Self::Process => ChargeStrategy::Process,
-            Self::Raft | Self::RaftUnfenced | Self::RaftEarly | Self::RaftGlobal => ChargeStrategy::Raft,
-            _ => ChargeStrategy::Unique,
+        let Properties { lock, check, .. } = self.properties();
+        match lock {
+            Lock::NoLock if check == Check::Nothing => ChargeStrategy::None,
+            Lock::Mutex => ChargeStrategy::Process,
+            Lock::Cluster(_) => ChargeStrategy::Raft,
+            Lock::NoLock | Lock::Redis | Lock::Etcd | Lock::Consul => ChargeStrategy::Unique,
+            Lock::Row | Lock::Advisory | Lock::Transaction(_) => ChargeStrategy::Unique,
         }
     }
 
@@ -269,14 +287,37 @@ mod tests {
 
     #[test]
     fn a_strategy_implies_the_protection_of_the_money_but_never_fresh_payment_keys() {
-        for &strategy in Strategy::ALL {
-            let expected = match strategy.name() {
-                name @ ("none" | "process") => name,
-                name if name.starts_with("raft") => "raft",
-                _ => "unique",
-            };
-            assert_eq!(strategy.default_charge_strategy().name(), expected);
-            assert_eq!(strategy.default_payment_key(), PaymentKey::Stable);
+        for (money, seats) in [
+            ("none", "none"),
+            ("process", "process"),
+            ("raft", "raft raft-unfenced raft-early raft-global"),
+            ("unique", "optimistic atomic row advisory transaction serializable"),
+            ("unique", "redis redis-checked etcd consul"),
+        ] {
+            for name in seats.split(' ') {
+                let strategy: Strategy = name.parse().expect("a strategy");
+                assert_eq!(strategy.default_charge_strategy().name(), money, "{name}");
+                assert_eq!(strategy.default_payment_key(), PaymentKey::Stable);
+            }
+        }
+    }
+
+    /// Any buyer may choose such a strategy, beside buyers with other locks. So its own lock is not
+    /// enough (decision 0013).
+    #[test]
+    fn a_strategy_that_never_oversells_has_its_write_checked() {
+        for strategy in Strategy::ALL.iter().filter(|strategy| strategy.never_oversells()) {
+            let Properties { lock, check, .. } = strategy.properties();
+            let postgres_checks =
+                matches!(lock, Lock::Transaction(level) if level != Isolation::ReadCommitted);
+            assert!(check != Check::Nothing || postgres_checks, "the write of {strategy} checks nothing");
+        }
+    }
+
+    #[test]
+    fn a_strategy_checks_a_token_only_with_the_clusters_lock_of_the_event() {
+        for strategy in Strategy::ALL.iter().filter(|strategy| strategy.properties().check == Check::Token) {
+            assert_eq!(strategy.properties().lock, Lock::Cluster(Scope::PerEvent), "{strategy}");
         }
     }
 }

@@ -38,6 +38,7 @@ use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
 use ticketing_types::Strategy;
 use ticketing_types::inventory::StrategyList;
+use ticketing_types::strategy::Server;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
@@ -104,9 +105,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     checkout.sold = sold;
     let mut http = HttpService::new("checkout", &config.service.instance);
     let strategy = config.strategy;
-    if strategy.needs_postgres()
-        || matches!(strategy, Strategy::Redis | Strategy::RedisChecked | Strategy::Etcd | Strategy::Consul)
-    {
+    if strategy.server().is_some_and(|server| server != Server::LockCluster) {
         http = http.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
             is_offered(inventory, strategy)
         });

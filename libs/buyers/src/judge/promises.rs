@@ -6,7 +6,8 @@
 
 use ticketing_types::audit::Verdict;
 use ticketing_types::billing::Card;
-use ticketing_types::{ChargeStrategy, Effect, PaymentKey, Strategy};
+use ticketing_types::strategy::Oversells;
+use ticketing_types::{ChargeStrategy, Effect, PaymentKey};
 
 use super::{ONE_ANSWER_PER_KEY, RACE, SEEN_201};
 use crate::{Evidence, StrategyVerdict};
@@ -50,7 +51,8 @@ impl Promises {
         let (seats, money) = (evidence.plan.strategy, evidence.charge_strategy());
         let purchases = money.never_charges_twice() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
         Self {
-            seats: seats.never_oversells() || (seats == Strategy::RaftUnfenced && !may_pause),
+            seats: seats.never_oversells()
+                || (seats.properties().oversells == Oversells::IfPaused && !may_pause),
             purchases,
             charges: purchases
                 && (evidence.plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence)),

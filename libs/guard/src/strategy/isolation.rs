@@ -17,8 +17,12 @@
 //! **Source.** [PostgreSQL: Transaction Isolation](https://www.postgresql.org/docs/current/transaction-iso.html)
 
 use ticketing_types::Strategy;
+use ticketing_types::strategy::{Isolation, Lock};
 
-/// Returns the isolation level of a strategy's transaction.
+/// Returns the isolation level of a strategy's transaction. One that begins with a lock has the default level.
 pub(crate) fn level(strategy: Strategy) -> &'static str {
-    if strategy == Strategy::Serializable { "serializable" } else { "read committed" }
+    match strategy.properties().lock {
+        Lock::Transaction(level) => level.sql(),
+        _ => Isolation::ReadCommitted.sql(),
+    }
 }

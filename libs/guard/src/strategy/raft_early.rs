@@ -11,8 +11,9 @@
 //! Levels](https://arxiv.org/abs/cs/0701157), 1995.
 
 use ticketing_types::Strategy;
+use ticketing_types::strategy::{Lock, Scope};
 
 /// Whether the lock is released between the section's read and its write.
 pub(crate) fn releases_before_the_write(strategy: Strategy) -> bool {
-    strategy == Strategy::RaftEarly
+    strategy.properties().lock == Lock::Cluster(Scope::OnlyTheRead)
 }

@@ -1,7 +1,7 @@
 //! [`SectionTransaction`]: the transaction of PostgreSQL in which a section reads and writes.
 //!
-//! Four strategies have one, and differ only in how it begins: `row` and `advisory` with their locks, and `transaction` and
-//! `serializable` with their isolation level.
+//! The strategies that have one differ in how it begins: with locks (`row.rs`, `advisory.rs`), or
+//! only with an isolation level (`isolation.rs`).
 //!
 //! A request that waits for a lock in the database occupies a connection. So requests that want the same locks first queue in
 //! this instance, as they do for a lock service (`passing.rs`), and only the first one takes a connection. Otherwise the buyers
@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use service_db::{Db, Engine, Tx};
 use ticketing_types::Strategy;
+use ticketing_types::strategy::Lock;
 use tokio::time::{Instant, timeout_at};
 
 use super::{advisory, isolation, row};
@@ -57,7 +58,7 @@ impl SectionTransaction {
             let mut names: Vec<_> = names.iter().map(String::as_str).collect();
             names.sort_unstable();
             names.dedup();
-            let lock = if strategy == Strategy::Row { row::lock } else { advisory::lock };
+            let lock = if strategy.properties().lock == Lock::Row { row::lock } else { advisory::lock };
             this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
             // The statements are equal for requests that want the same locks, so they name the queue.
             let front = timeout_at(deadline, queues.front(&this.first_statements)).await;

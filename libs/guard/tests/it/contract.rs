@@ -10,6 +10,7 @@ use service_db::{Db, Tx, with_tx};
 use service_kit::Metrics;
 use testkit::{LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
+use ticketing_types::strategy::{Lock, Server as Needed};
 use tokio::time::{sleep, timeout};
 
 const SHORT: Duration = Duration::from_millis(100);
@@ -32,13 +33,12 @@ enum Server {
 impl World {
     /// `None` if the server is not installed.
     async fn start(strategy: Strategy) -> Option<Self> {
-        let server = match strategy {
-            Strategy::Redis | Strategy::Etcd | Strategy::Consul => {
-                Server::Other(Box::new(LockServer::start(strategy.name()).await?))
-            }
-            Strategy::RedisChecked => Server::Other(Box::new(LockServer::start("redis").await?)),
-            Strategy::Row | Strategy::Advisory => Server::Database(testkit::postgres().await?),
-            _ => Server::Cluster(LockCluster::start(1).await),
+        let server = match strategy.server().expect("a lock across instances") {
+            Needed::LockCluster => Server::Cluster(LockCluster::start(1).await),
+            Needed::Postgres => Server::Database(testkit::postgres().await?),
+            Needed::Redis => Server::Other(Box::new(LockServer::start("redis").await?)),
+            Needed::Etcd => Server::Other(Box::new(LockServer::start("etcd").await?)),
+            Needed::Consul => Server::Other(Box::new(LockServer::start("consul").await?)),
         };
         Some(Self { strategy, server })
     }
@@ -54,9 +54,9 @@ impl World {
             Server::Cluster(cluster) => {
                 return Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) });
             }
-            Server::Other(server) => match self.strategy {
-                Strategy::Redis | Strategy::RedisChecked => rivals.redis_url = Some(server.url()),
-                Strategy::Etcd => rivals.etcd_urls = vec![server.url()],
+            Server::Other(server) => match self.strategy.properties().lock {
+                Lock::Redis => rivals.redis_url = Some(server.url()),
+                Lock::Etcd => rivals.etcd_urls = vec![server.url()],
                 _ => rivals.consul_url = Some(server.url()),
             },
             Server::Database(db) => {
@@ -115,6 +115,7 @@ macro_rules! contract {
     )+};
 }
 
+// Each kind of lock needs a line. A strategy that differs only in what its write checks needs none.
 contract! {
     raft_keeps_the_contract_of_a_lock: Raft
     // `cluster.rs` tests how these two differ from `raft`.
@@ -154,10 +155,7 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(world: &W
     tokio::join!(work(&one), work(&one), work(&two), work(&two));
     let tokens = tokens.into_inner().expect("no panic");
     assert!(tokens.is_sorted(), "{tokens:?}");
-    let has_tokens = !matches!(
-        world.strategy,
-        Strategy::Row | Strategy::Advisory | Strategy::Redis | Strategy::RedisChecked
-    );
+    let has_tokens = !matches!(world.strategy.properties().lock, Lock::Row | Lock::Advisory | Lock::Redis);
     assert_eq!(tokens.first() < tokens.last(), has_tokens, "{tokens:?}");
 }
 

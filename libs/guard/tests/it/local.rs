@@ -47,9 +47,7 @@ async fn a_strategy_whose_server_is_not_configured_says_so() {
     let guards = Guards::new(ClientConfig::default());
     for &strategy in Strategy::ALL {
         let refused = guards.enter(strategy, &names(), WAIT).await.err();
-        let needs_none =
-            matches!(strategy, Strategy::None | Strategy::Process | Strategy::Atomic | Strategy::Optimistic);
-        let expected = (!needs_none).then_some("strategy-unavailable");
+        let expected = strategy.server().map(|_| "strategy-unavailable");
         assert_eq!(refused.map(|error| error.answer().0), expected, "{strategy}");
     }
 }

@@ -82,8 +82,13 @@ impl Chart {
                 names.join(", ")
             );
         }
-        if shown.iter().any(|it| matches!(it.name, Strategy::Optimistic | Strategy::Serializable)) {
-            note += " optimistic and serializable wait for no lock, but lose time when they repeat a refused write.";
+        if shown.iter().any(|it| it.name.is_optimistic()) {
+            let names: Vec<_> =
+                Strategy::ALL.iter().filter(|it| it.is_optimistic()).map(|it| it.name()).collect();
+            note += &format!(
+                " {} wait for no lock, but lose time when they repeat a refused write.",
+                names.join(" and ")
+            );
         }
         let bars: Vec<_> = shown.into_iter().map(latency).collect();
         Self {

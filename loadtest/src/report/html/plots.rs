@@ -3,7 +3,7 @@
 //! Positions are in percent, from the left and from the bottom. The page stretches the lines, and its labels keep their size.
 
 use buyers::failover::{Failover, SEATS};
-use ticketing_types::Strategy;
+use ticketing_types::strategy::{Check, Isolation, Lock};
 
 use super::axis::Axis;
 use crate::report::timeline::Timeline;
@@ -102,16 +102,17 @@ pub(super) fn line(positions: impl Iterator<Item = Option<(f64, f64)>>) -> Strin
 impl Timeline {
     /// Explains a picture that the name of its strategy does not suggest.
     pub(super) fn remark(&self) -> Option<&'static str> {
-        match self.strategy {
-            Strategy::Atomic => Some(
+        let properties = self.strategy.properties();
+        match (properties.lock, properties.check) {
+            (Lock::NoLock, Check::Condition) => Some(
                 "The lines overlap because atomic takes no lock. That does no harm: its write does not use the number that \
                  was read. The database compares and subtracts in one step.",
             ),
-            Strategy::Optimistic | Strategy::Serializable => Some(
+            _ if self.strategy.is_optimistic() => Some(
                 "This strategy takes no lock. Its writes with an old number were refused and repeated; each line is the attempt \
                  that succeeded.",
             ),
-            Strategy::Transaction => Some(
+            (Lock::Transaction(Isolation::ReadCommitted), Check::Nothing) => Some(
                 "At the level read committed, a transaction does not stop another one from reading the same number.",
             ),
             _ => None,

@@ -34,12 +34,7 @@ static CURRENCIES: LazyLock<String> = LazyLock::new(|| {
 /// All strategies, for the menus. A script and not an answer of inventory, so the page has its menus while inventory is down.
 static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
     let mut strategies = Strategy::ALL.to_vec();
-    // The usual choices come first, and the two mistakes with the lock cluster last.
-    strategies.sort_by_key(|strategy| match strategy {
-        Strategy::None | Strategy::Process | Strategy::Raft | Strategy::RaftUnfenced | Strategy::Atomic => 0,
-        Strategy::RaftEarly | Strategy::RaftGlobal => 2,
-        _ => 1,
-    });
+    strategies.sort_by_key(|strategy| strategy.properties().menu);
     let entry = |strategy: Strategy| {
         let label = format!("{strategy}: {}", strategy.summary());
         json!({ "name": strategy, "label": label, "isSafe": strategy.never_oversells() })

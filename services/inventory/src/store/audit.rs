@@ -9,6 +9,7 @@ use service_db::{Checked, with_reader, with_snapshot};
 use sqlx::AssertSqlSafe;
 use ticketing_types::audit::StoredIds;
 use ticketing_types::inventory::{EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords};
+use ticketing_types::strategy::Check;
 use ticketing_types::{Buyer, EventId, HoldId, Money, Strategy};
 
 use super::events::EVENT;
@@ -133,7 +134,7 @@ fn holds(rows: Vec<Checked<HoldRow>>, accepted: &[i64], conflicts: &mut Vec<Stri
 impl HoldRow {
     fn conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
         // `raft-global` has a token in the holds of version 0.2.
-        let is_fenced = self.strategy == Strategy::Raft
+        let is_fenced = self.strategy.properties().check == Check::Token
             || self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
         if self.status == HoldStatus::Closed {
             Some("was closed before it was placed, but has seats".to_owned())

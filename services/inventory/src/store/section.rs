@@ -20,8 +20,8 @@ use super::{Store, now};
 use crate::domain::cart::CartEvent;
 use crate::domain::request::HoldRequest;
 
-/// `none`, `process`, `raft-unfenced`, `raft-early`, `redis`, `transaction`: trusts the read. If
-/// another request has sold a seat since, this overwrites that sale, and the seat is sold again.
+/// `none`, and each other strategy that checks nothing: trusts the read. If another request has
+/// sold a seat since, this overwrites that sale, and the seat is sold again.
 /// `serializable` sends the same statement, but at its isolation level PostgreSQL refuses that.
 const PLAIN: &str = "
     update event set available = $available_read - $quantity, version = version + 1
@@ -35,8 +35,8 @@ const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
 
-/// `optimistic`, `row`, `advisory`, `etcd`, `consul`, `redis-checked`, `raft-global`: the read is
-/// still true if no request has written since.
+/// `optimistic`, and most strategies with a lock: the read is still true if no request has written
+/// since.
 const COMPARE_VERSION: &str = "
     update event set available = $available_read - $quantity, version = version + 1
     where event_id = $event_id and version = $version_read";

@@ -5,6 +5,7 @@ use std::path::Path;
 use reqwest::Method;
 use testkit::{LockServer, Program, eventually, wait_ready};
 use ticketing_types::Strategy;
+use ticketing_types::strategy::Server;
 use tokio::process::Command;
 
 use super::{buy, refusal};
@@ -40,8 +41,8 @@ async fn a_strategy_without_its_server_is_refused_before_any_data_exists() {
             assert!(error.contains(flag), "{words}: {error}");
         }
     }
-    for strategy in ["raft", "raft-unfenced", "raft-early", "raft-global"] {
-        let error = refusal(inventory(dir.path()).env("STRATEGY", strategy)).await;
+    for strategy in Strategy::ALL.iter().filter(|it| it.server() == Some(Server::LockCluster)) {
+        let error = refusal(inventory(dir.path()).env("STRATEGY", strategy.name())).await;
         assert!(
             error.contains(&format!("--strategy {strategy} ")) && error.contains("--lock-urls"),
             "{error}"

@@ -1,0 +1,145 @@
+//! [`Properties`]: the columns of the table of strategies, and the values that each can have.
+//!
+//! The table itself is [`Strategy::properties`](super::Strategy::properties). The services decide by
+//! these values and not by the name of a strategy, so a new combination of them needs no other code.
+
+use std::fmt;
+
+/// How a strategy differs from the others: one row of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Properties {
+    pub lock: Lock,
+    pub check: Check,
+    pub oversells: Oversells,
+    pub menu: MenuPlace,
+    /// A few English words. The menus of the page show them behind the name.
+    pub summary: &'static str,
+}
+
+/// What a request takes before it reads the stock. The crate `guard` implements each kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lock {
+    NoLock,
+    /// A mutex in this instance. Other instances do not see it.
+    Mutex,
+    /// A lock of the lock cluster.
+    Cluster(Scope),
+    /// A key in Redis that expires.
+    Redis,
+    /// A lock in etcd, bound to a lease.
+    Etcd,
+    /// A key in Consul, bound to a session.
+    Consul,
+    /// A transaction of PostgreSQL that begins with `select … for update`.
+    Row,
+    /// A transaction of PostgreSQL that begins with `pg_advisory_xact_lock`.
+    Advisory,
+    /// A transaction of PostgreSQL that takes no lock before it reads.
+    Transaction(Isolation),
+}
+
+/// What a lock of the lock cluster covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// The read and the write of one event.
+    PerEvent,
+    /// Only the read of one event: the lock is released before the write.
+    OnlyTheRead,
+    /// The reads and writes of all events.
+    WholeShop,
+}
+
+/// What PostgreSQL does about transactions that run at the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Isolation {
+    /// The default level: a write may overwrite what another transaction wrote after the read.
+    ReadCommitted,
+    /// PostgreSQL refuses such a write, and the section begins again.
+    Serializable,
+}
+
+impl Isolation {
+    /// Returns the name of the level in SQL.
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::ReadCommitted => "read committed",
+            Self::Serializable => "serializable",
+        }
+    }
+}
+
+/// What the write at the end of the section checks. Inventory's `store/section.rs` has the SQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Check {
+    /// The write trusts the read.
+    Nothing,
+    /// The row still has the version that was read. If not, the request reads again.
+    Version,
+    /// The version, and that the row has no newer fencing token. Only for `Cluster(PerEvent)`: the
+    /// row stores one token, and the tokens of different locks cannot be compared.
+    Token,
+    /// Enough seats are free. The database compares and subtracts in one step.
+    Condition,
+}
+
+/// When a strategy can sell a seat twice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Oversells {
+    /// Any buyer may choose such a strategy, and `loadtest` fails if it oversells.
+    Never,
+    /// If a holder is paused until it has lost its lock. `loadtest` fails if it oversells in a
+    /// round without a pause.
+    IfPaused,
+    /// If the lock's key expires under a paused holder, or if the server loses it.
+    IfKeyIsLost,
+    /// If two purchases overlap in different instances.
+    IfTwoInstances,
+    /// Whenever two purchases overlap.
+    OnOverlap,
+}
+
+/// Where the menus of the page list a strategy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MenuPlace {
+    /// The usual choices.
+    Top,
+    Middle,
+    /// The mistakes with the lock cluster.
+    Bottom,
+}
+
+/// A server without which a strategy is not available.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Server {
+    LockCluster,
+    Postgres,
+    Redis,
+    Etcd,
+    Consul,
+}
+
+impl Server {
+    /// Returns the flag that gives the shop the address of this server.
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::LockCluster => "--lock-urls",
+            Self::Postgres => "--database-url",
+            Self::Redis => "--redis-url",
+            Self::Etcd => "--etcd-urls",
+            Self::Consul => "--consul-url",
+        }
+    }
+}
+
+/// Completes the sentence "This strategy needs …".
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::LockCluster => "a lock cluster",
+            Self::Postgres => "a PostgreSQL server",
+            Self::Redis => "a Redis server",
+            Self::Etcd => "an etcd cluster",
+            Self::Consul => "a Consul agent",
+        })
+    }
+}
