@@ -141,18 +141,35 @@ impl Turn {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
     use super::*;
     use crate::strategy::Acquiring;
 
     const LONG: Duration = Duration::from_secs(60);
 
-    /// A lock service without a queue that grants each lock at once, and also the lock that it grants.
+    /// A lock service without a queue that grants each lock at once.
+    #[derive(Debug, Default)]
+    struct Free {
+        /// Only the grant with this token is valid.
+        newest_token: AtomicU64,
+    }
+
     #[derive(Debug)]
-    struct Free;
+    struct Grant {
+        service: Arc<Free>,
+        token: u64,
+    }
+
+    impl Free {
+        fn grant(self: Arc<Self>) -> Grant {
+            Grant { token: self.newest_token.fetch_add(1, Relaxed) + 1, service: self }
+        }
+    }
 
     impl LockService for Free {
         fn acquire(self: Arc<Self>, _: &[String], _: Duration) -> Acquiring<'_> {
-            Box::pin(async { Ok(Box::new(Free) as Box<dyn HeldLock>) })
+            Box::pin(async { Ok(Box::new(self.grant()) as Box<dyn HeldLock>) })
         }
 
         fn has_queue(&self) -> bool {
@@ -160,13 +177,13 @@ mod tests {
         }
     }
 
-    impl HeldLock for Free {
+    impl HeldLock for Grant {
         fn fencing_token(&self) -> Option<u64> {
-            None
+            Some(self.token)
         }
 
         fn is_lost(&self) -> bool {
-            false
+            self.service.newest_token.load(Relaxed) != self.token
         }
 
         fn pause_keep_alive(&self) -> Box<dyn Send> {
@@ -180,7 +197,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_old_grant_is_not_passed_on_and_the_next_request_leaves_time_for_other_instances() {
-        let (turns, names) = (Turns::new(Arc::new(Free)), ["a".to_owned()]);
+        let (turns, names) = (Turns::new(Arc::new(Free::default())), ["a".to_owned()]);
         let mut first = turns.take(&names, LONG).await.unwrap();
         first.granted_at -= Duration::from_secs(1);
         let began = tokio::time::Instant::now();
@@ -189,5 +206,24 @@ mod tests {
         });
         assert!(!second.unwrap().was_passed_on);
         assert!(began.elapsed() >= PAUSE_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_young_grant_is_passed_on_unless_it_is_lost() {
+        for is_lost in [false, true] {
+            let service = Arc::new(Free::default());
+            let (turns, names) = (Turns::new(service.clone()), ["a".to_owned()]);
+            let first = turns.take(&names, LONG).await.unwrap();
+            let (second, ()) = tokio::join!(biased; turns.take(&names, LONG), async {
+                assert!(first.end(Duration::MAX).is_none(), "it is left to the second request");
+                // Before that request runs, the lock expires and another instance gets it.
+                if is_lost {
+                    service.grant();
+                }
+            });
+            let second = second.unwrap();
+            assert!(!second.lock.is_lost(), "the second request has got a lost lock");
+            assert_eq!(second.was_passed_on, !is_lost);
+        }
     }
 }
