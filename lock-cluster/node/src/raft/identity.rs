@@ -19,14 +19,15 @@
 //!
 //! `log begun` is added when there is a log. From then on a directory without a log is refused.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::durable;
 use super::ids::{ClusterId, DiskId};
 
 /// What the data directory says about the member.
@@ -66,7 +67,6 @@ pub(crate) struct OtherCluster {
 pub(crate) const LOST_DATA_HELP: &str = "docs/operations.md#a-member-has-lost-its-data";
 
 pub(crate) const FILE: &str = "identity";
-const NEW_FILE: &str = "identity.new";
 /// Change it with the format of the directory, so that other versions refuse the directory.
 const FORMAT: &str = "lock-node 4";
 /// The format of version 0.1, which `upgrade.rs` converts.
@@ -221,12 +221,7 @@ impl Identity {
 
     /// Replaces the file durably.
     fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
-        let new = self.dir.join(NEW_FILE);
-        let mut file = File::create(&new)?;
-        file.write_all(self.text(log_begun, cluster).as_bytes())?;
-        file.sync_all()?;
-        fs::rename(new, self.dir.join(FILE))?;
-        File::open(&self.dir)?.sync_all()
+        durable::replace(&self.dir, FILE, &[self.text(log_begun, cluster).as_bytes()])
     }
 }
 

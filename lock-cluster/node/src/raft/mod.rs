@@ -19,6 +19,7 @@
 mod addresses;
 mod commit_hold;
 mod consensus;
+mod durable;
 #[cfg(test)]
 pub(crate) mod flush_tests;
 mod hand_over;

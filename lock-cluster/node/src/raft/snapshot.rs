@@ -13,7 +13,7 @@
 //! A damaged snapshot stops the member at its start. Continuing without it would forget acknowledged locks.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -22,6 +22,7 @@ use futures::future::BoxFuture;
 use openraft::AsyncRuntime;
 use serde::{Deserialize, Serialize};
 
+use super::durable;
 use super::types::{Membership, Meta, Position, Snapshot};
 use crate::runtime::Tokio;
 
@@ -52,7 +53,7 @@ impl SnapshotDir {
     /// Opens the directory, and checks the snapshot in it.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        match fs::remove_file(dir.join(NEW_FILE)) {
+        match fs::remove_file(durable::new_file(dir, FILE)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
@@ -106,7 +107,6 @@ pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
 /// The name of the directory, within the data directory.
 pub(crate) const FOLDER: &str = "snapshots";
 pub(crate) const FILE: &str = "snapshot";
-const NEW_FILE: &str = "snapshot.new";
 /// Changes with the format.
 const MAGIC: &[u8; 8] = b"LTSNAP01";
 
@@ -128,18 +128,11 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
     let header = header.map_err(io::Error::other)?;
     // Until the first snapshot, the directory is empty, and a tool that cleans up may remove it.
     if !dir.try_exists()? {
-        fs::create_dir(dir)?;
-        File::open(dir.join(".."))?.sync_all()?;
+        durable::create_dir(dir)?;
     }
-    let mut file = File::create(dir.join(NEW_FILE))?;
-    file.write_all(MAGIC)?;
-    file.write_all(&u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes())?;
-    file.write_all(&crc32fast::hash(&header).to_le_bytes())?;
-    file.write_all(&header)?;
-    file.write_all(state)?;
-    file.sync_all()?;
-    fs::rename(dir.join(NEW_FILE), dir.join(FILE))?;
-    File::open(dir)?.sync_all()
+    let header_bytes = u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes();
+    let header_crc = crc32fast::hash(&header).to_le_bytes();
+    durable::replace(dir, FILE, &[MAGIC, &header_bytes, &header_crc, &header, state])
 }
 
 fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
@@ -235,12 +228,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_snapshot_that_is_not_synced_does_not_replace_the_stored_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = SnapshotDir::open(dir.path()).unwrap();
+        store.save(snapshot(1, 10, "ten")).await.unwrap();
+        durable::break_next_sync(dir.path(), FILE);
+        store.save(snapshot(1, 11, "eleven")).await.expect_err("its sync fails");
+        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+    }
+
+    #[tokio::test]
     async fn a_half_written_snapshot_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         SnapshotDir::open(dir.path()).unwrap().save(snapshot(1, 10, "ten")).await.unwrap();
-        fs::write(dir.path().join(NEW_FILE), b"LTSN").unwrap();
+        fs::write(dir.path().join("snapshot.new"), b"LTSN").unwrap();
         let store = SnapshotDir::open(dir.path()).unwrap();
-        assert!(!dir.path().join(NEW_FILE).exists());
+        assert!(!dir.path().join("snapshot.new").exists());
         assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
     }
 
