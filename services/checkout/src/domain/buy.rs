@@ -107,10 +107,18 @@ impl Checkout {
                 Some(why) => Err(CheckoutError::SoldOut(why)),
                 None => self.begin(purchase, context, client).await,
             };
+            if let Err(error) = &begun {
+                self.clean_up_after(error, purchase).await;
+            }
             let refusal = match begun {
                 Ok(Begun::Saved) => return Ok(None),
                 Ok(Begun::KeyInUse | Begun::WriteRefused) => None,
-                Err(error) => Some(self.clean_up_after(error, purchase).await?),
+                // The purchase may have been saved, even if the read below would not find it yet.
+                Err(CheckoutError::Unknown(Some(error))) if is_outcome_unknown(&error) => {
+                    return Err(error.into());
+                }
+                Err(CheckoutError::Unknown(Some(error))) => Some(CheckoutError::Database(error)),
+                Err(refusal) => Some(refusal),
             };
             // Only this read shows that nothing was done with the key. And a retry must get its stored
             // answer, also if the event is sold out or the lock cluster is down.
@@ -124,26 +132,23 @@ impl Checkout {
         Err(CheckoutError::Busy(Rejection::new("busy", "too many requests use this key; nothing was done")))
     }
 
-    /// Removes what a failed begin has left. Returns the error for a key that turns out to be free, or
-    /// fails if the purchase may have been saved.
-    async fn clean_up_after(
-        &self,
-        error: CheckoutError,
-        purchase: &Purchase,
-    ) -> Result<CheckoutError, CheckoutError> {
+    /// Removes what a failed begin has left.
+    async fn clean_up_after(&self, error: &CheckoutError, purchase: &Purchase) {
         // When `begin` reads the key, it stores its fencing token in a row of the table `fence`.
         let name = purchase.order.fence_name();
-        if matches!(error, CheckoutError::Injected(_)) {
-            fence::delete_unused(&self.store.db, &name).await;
+        match error {
+            CheckoutError::Injected(_) => fence::delete_unused(&self.store.db, &name).await,
+            // In the background, because the database may be down. If the purchase was saved, the first
+            // step leaves it to the recovery worker. If not, the second one deletes the row.
+            CheckoutError::Unknown(Some(_)) => {
+                let (this, purchase) = (self.clone(), purchase.clone());
+                self.tasks.spawn(async move {
+                    Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
+                    fence::delete_unused(&this.store.db, &name).await;
+                });
+            }
+            _ => {}
         }
-        let CheckoutError::Unknown(Some(error)) = error else { return Ok(error) };
-        // In the background, because the database may be down. Each step does nothing in the other case.
-        let (this, purchase) = (self.clone(), purchase.clone());
-        self.tasks.spawn(async move {
-            Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
-            fence::delete_unused(&this.store.db, &name).await;
-        });
-        if is_outcome_unknown(&error) { Err(error.into()) } else { Ok(CheckoutError::Database(error)) }
     }
 
     /// Answers a request whose key an earlier purchase has.

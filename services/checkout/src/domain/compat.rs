@@ -8,6 +8,7 @@ use super::driver::{Driver, Stop};
 use super::purchase::Purchase;
 use super::saga::Outcome;
 use super::{Checkout, handover, steps};
+use crate::store::PurchaseWrite;
 
 impl Checkout {
     /// Returns `false` if another driver must continue the purchase.
@@ -19,16 +20,24 @@ impl Checkout {
         stop != Stop::Unfinished
     }
 
-    #[deprecated(since = "0.6.0", note = "use `Driver::save`")]
+    #[deprecated(since = "0.6.0", note = "use `Driver::write`")]
     pub async fn save(&self, purchase: &mut Purchase) -> sqlx::Result<bool> {
         let mut driver = Driver::new(self, purchase.clone(), CallContext::default(), Instant::now());
-        let saved = driver.save().await;
+        let written = driver.write().await;
         *purchase = driver.purchase;
-        saved
+        Ok(written? == PurchaseWrite::Done)
     }
 
     #[deprecated(since = "0.6.0", note = "use `steps::call`")]
     pub async fn call(&self, purchase: &mut Purchase, context: &CallContext) -> Outcome {
         steps::call(self, purchase, context).await
+    }
+}
+
+impl Driver<'_> {
+    /// Returns `false` if another driver must continue the purchase.
+    #[deprecated(since = "0.7.0", note = "use `Driver::write`")]
+    pub async fn save(&mut self) -> sqlx::Result<bool> {
+        Ok(self.write().await? == PurchaseWrite::Done)
     }
 }

@@ -26,6 +26,7 @@ use super::purchase::{Purchase, now};
 use super::saga::{Outcome, Rejection, State};
 pub use super::steps::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD};
 use super::{Checkout, steps};
+use crate::store::PurchaseWrite;
 
 /// Up to this age, a purchase retries a step whose lock is not available.
 const LOCK_RETRIES_WITHIN: TimeDelta = TimeDelta::seconds(30);
@@ -52,6 +53,14 @@ pub enum Stop {
     Unfinished,
 }
 
+/// Why a driver runs no further step for now.
+#[derive(PartialEq)]
+enum Steps {
+    MustBeSaved,
+    /// A step has no result at the deadline, or at the shutdown.
+    Stuck,
+}
+
 impl<'a> Driver<'a> {
     /// Takes a purchase that this process has just inserted or claimed.
     pub fn new(checkout: &'a Checkout, purchase: Purchase, context: CallContext, deadline: Instant) -> Self {
@@ -65,14 +74,14 @@ impl<'a> Driver<'a> {
             // 1. If the buyer has cancelled, turn around. Otherwise run steps, until one has a
             //    result that must be saved.
             let turns_around = self.purchase.cancel_requested && self.purchase.saga.cancel();
-            if !turns_around && !self.run_steps().await {
+            if !turns_around && self.run_steps().await == Steps::Stuck {
                 return self.give_up().await;
             }
 
             // 2. Save. No further step may run unless that has succeeded.
-            match self.save().await {
-                Ok(true) => {}
-                Ok(false) => return self.give_up().await,
+            match self.write().await {
+                Ok(PurchaseWrite::Done) => {}
+                Ok(PurchaseWrite::Refused) => return self.give_up().await,
                 Err(error) => {
                     tracing::error!(purchase.id = %self.purchase.id, %error, "a purchase cannot be saved");
                     return self.give_up().await;
@@ -90,8 +99,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Runs the steps that the saga names. Returns `false` if one has no result at the deadline.
-    async fn run_steps(&mut self) -> bool {
+    /// Runs the steps that the saga names.
+    async fn run_steps(&mut self) -> Steps {
         let mut attempts = self.attempts();
         while !self.purchase.saga.is_over() {
             let before = self.purchase.saga.state();
@@ -107,22 +116,30 @@ impl<'a> Driver<'a> {
                 attempts = self.attempts();
             } else if self.checkout.shutdown.is_cancelled() || !attempts.again().await {
                 tracing::info!(purchase.id = %self.purchase.id, step = ?before, "a purchase stays unfinished for now");
-                return false;
+                return Steps::Stuck;
             }
         }
-        true
+        Steps::MustBeSaved
     }
 
-    /// Saves the purchase, and keeps the claim. Returns `false` if another driver must continue it.
+    /// Saves the purchase, and keeps the claim.
     ///
     /// One statement writes the steps and the answer that follows from them. So a purchase cannot be
     /// sold, or end, without its answer.
-    pub async fn save(&mut self) -> sqlx::Result<bool> {
-        let (store, at) = (&self.checkout.store, now());
+    pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
+        let at = now();
         self.purchase.set_answer(self.checkout.answer_of, at);
-        match store.save(&self.purchase, at).await {
+        let (store, purchase) = (&self.checkout.store, &self.purchase);
+        let write = || async move {
+            match purchase.saga.state() {
+                // Nothing was done, so the buyer may use the key again.
+                State::Busy => store.delete(purchase).await,
+                _ => store.update(purchase, at).await,
+            }
+        };
+        match write().await {
             // The same write again changes nothing if the first one was committed.
-            Err(error) if is_outcome_unknown(&error) => store.save(&self.purchase, at).await,
+            Err(error) if is_outcome_unknown(&error) => write().await,
             written => written,
         }
     }

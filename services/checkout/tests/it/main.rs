@@ -13,4 +13,5 @@ mod recovery;
 mod repeating;
 mod shop;
 mod store;
+mod updates;
 mod world;

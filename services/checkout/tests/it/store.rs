@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use checkout::domain::purchase::{Order, Purchase, Terms, now};
 use checkout::domain::saga::{Outcome, Rejection};
+use checkout::store::PurchaseWrite::{Done, Refused};
 use checkout::store::{Driving, Store};
 use futures::future::join_all;
 use service_db::with_writer;
@@ -47,7 +48,7 @@ for_each_engine! {
         written.saga.record(Outcome::Done { amount: Some(amount), tickets: vec![] });
         written.timings.lock_wait_ms = 0.125;
         (written.answer_status, written.answer_body) = (Some(409), Some("sorry".into()));
-        assert!(store.save(&written, now()).await.unwrap());
+        assert_eq!(store.update(&written, now()).await.unwrap(), Done);
         assert_eq!(store.get(&written.id).await.unwrap(), Some(written));
     }
 
@@ -79,7 +80,7 @@ for_each_engine! {
         let mut ended = purchase("ann", "k", Strategy::Raft);
         assert!(store.insert(&ended).await.unwrap());
         ended.saga.record(busy());
-        assert!(store.save(&ended, now()).await.unwrap());
+        assert_eq!(store.delete(&ended).await.unwrap(), Done);
         assert_eq!(store.find(&ended.order).await.unwrap(), None);
         assert!(store.insert(&purchase("ann", "k", Strategy::Raft)).await.unwrap());
         let event_id = &ended.order.items.lines()[0].event_id;
@@ -92,10 +93,10 @@ for_each_engine! {
         assert!(store.insert(&slow).await.unwrap());
         let found = store.claim(&slow.id).await.unwrap().expect("its claim has run out");
         assert!(found.claim_no > slow.claim_no);
-        let at_once = futures::join!(store.save(&slow, now()), store.save(&found, now()));
-        assert!(matches!(at_once, (Ok(false), Ok(true))), "{at_once:?}");
+        let at_once = futures::join!(store.update(&slow, now()), store.update(&found, now()));
+        assert!(matches!(at_once, (Ok(Refused), Ok(Done))), "{at_once:?}");
         slow.saga.record(busy());
-        assert!(!store.save(&slow, now()).await.unwrap());
+        assert_eq!(store.delete(&slow).await.unwrap(), Refused);
         let standing = store.get(&slow.id).await.unwrap().unwrap();
         assert_eq!(standing.saga.resume(), found.saga);
     }
@@ -161,8 +162,8 @@ async fn a_plan_that_was_made_for_few_purchases_does_not_read_all_to_save_a_batc
         assert!(store.insert(purchase).await.unwrap());
     }
     with_writer!(store.db, c => sqlx::query("analyze purchase").execute(c).await.map(drop)).unwrap();
-    let saved = join_all(purchases.iter().map(async |it| store.save(it, now()).await.unwrap())).await;
-    assert_eq!(saved, [true; 20]);
+    let saved = join_all(purchases.iter().map(async |it| store.update(it, now()).await.unwrap())).await;
+    assert_eq!(saved, [Done; 20]);
     let plan: Vec<String> = with_writer!(store.db, c => {
         let explain: String = sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;
         sqlx::query_scalar(sqlx::AssertSqlSafe(explain)).fetch_all(c).await

@@ -1,0 +1,195 @@
+//! The writes of a driver: it updates its purchase, deletes it, or gives it up.
+//!
+//! Each has the number of the driver's claim as a condition, so a driver that was taken over changes
+//! nothing. [`Update::of`] decides what the row of a purchase gets. The updates that arrive at the
+//! same moment share one statement, [`UPDATE`].
+
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use guard::fence;
+use service_db::{Db, with_writer};
+use service_kit::{Attempts, pause_after};
+use sqlx::QueryBuilder;
+use sqlx::types::Json;
+use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
+use ticketing_types::{Money, PurchaseId};
+
+use super::{Driving, PAUSE_MAX, Store};
+use crate::domain::answer::answer_of;
+use crate::domain::purchase::{Purchase, now};
+use crate::domain::saga::{Saga, State};
+
+/// What a write of a driver has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use = "a driver must stop if its write is refused"]
+pub enum PurchaseWrite {
+    Done,
+    /// The row is unchanged, and another driver must continue the purchase.
+    Refused,
+}
+
+impl Store {
+    /// Saves how far a purchase has come, with its answer if it has one. Refused if another driver
+    /// has claimed the purchase.
+    pub async fn update(&self, purchase: &Purchase, at: DateTime<Utc>) -> sqlx::Result<PurchaseWrite> {
+        self.updates.write(Update::of(purchase, Claim::Keep(&self.driving), at)).await
+    }
+
+    /// Deletes a purchase that had no effect, so that its key can be used again. Refused if another
+    /// driver has claimed the purchase, or if a buyer has its id.
+    pub async fn delete(&self, purchase: &Purchase) -> sqlx::Result<PurchaseWrite> {
+        const DELETE: &str =
+            "delete from purchase where purchase_id = $1 and claim_no = $2 and not is_announced";
+        let deleted = with_writer!(self.db, c => {
+            let deleted = sqlx::query(DELETE).bind(&purchase.id).bind(purchase.claim_no).execute(c).await;
+            deleted.map(|done| done.rows_affected())
+        })?;
+        fence::delete_unused(&self.db, &purchase.order.fence_name()).await;
+        Ok(if deleted == 1 { PurchaseWrite::Done } else { PurchaseWrite::Refused })
+    }
+
+    /// Saves a purchase, and ends its claim. Each time, the pause before the next claim doubles, so that
+    /// purchases which cannot progress do not delay others. Retries while the database is down.
+    pub async fn give_up(&self, purchase: &Purchase) {
+        let mut purchase = purchase.clone();
+        if purchase.saga.state() == State::Busy {
+            // It was not deleted, so the next driver tries its first step again.
+            (purchase.saga, purchase.answer_status, purchase.answer_body) = (Saga::default(), None, None);
+        }
+        purchase.set_answer(answer_of, now());
+        let claims = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
+        let claim = Claim::GiveUp { pause: pause_after(claims, self.driving.claim_ttl / 5, PAUSE_MAX) };
+        let mut attempts = Attempts::within(self.driving.silence_max);
+        while let Err(error) = self.updates.write(Update::of(&purchase, claim, now())).await {
+            if !attempts.again().await {
+                return tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
+            }
+        }
+    }
+}
+
+/// What a driver does with its claim when it saves.
+#[derive(Clone, Copy)]
+enum Claim<'a> {
+    Keep(&'a Driving),
+    /// No driver may claim the purchase during the pause.
+    GiveUp {
+        pause: Duration,
+    },
+}
+
+/// The new values for one purchase: a row of the table `saved` in [`UPDATE`].
+#[derive(Debug)]
+pub(super) struct Update {
+    id: PurchaseId,
+    claim: i64,
+    status: PurchaseStatus,
+    reason: Option<String>,
+    amount_minor: Option<i64>,
+    currency: Option<&'static str>,
+    saga: Json<Saga>,
+    timings: Json<PurchaseTimings>,
+    answer_status: Option<i64>,
+    answer_body: Option<String>,
+    cancel_requested: bool,
+    claimed_by: Option<String>,
+    claimed_until: DateTime<Utc>,
+    saved_at: DateTime<Utc>,
+    /// `None` keeps the time of the last progress.
+    progressed_at: Option<DateTime<Utc>>,
+}
+
+impl Update {
+    fn of(purchase: &Purchase, claim: Claim<'_>, at: DateTime<Utc>) -> Self {
+        let saga = &purchase.saga;
+
+        // 1. A sold purchase stays pending until its money is captured, so that the recovery worker
+        //    finds it.
+        let status = if saga.is_over() { saga.status() } else { PurchaseStatus::Pending };
+
+        // 2. A request to cancel stays until it is fulfilled. A completed purchase is refunded next.
+        let cancel_requested = purchase.cancel_requested
+            && matches!(status, PurchaseStatus::Pending | PurchaseStatus::Completed);
+
+        // 3. The claim ends if nothing is left to do, or if the driver gives up.
+        let (claimed_by, claimed_until) = match claim {
+            _ if saga.is_over() && !cancel_requested => (None, at),
+            Claim::GiveUp { pause } => (None, at + pause),
+            Claim::Keep(driving) => (Some(driving.claimed_by.clone()), at + driving.claim_ttl),
+        };
+
+        // 4. Giving up is no progress. Otherwise a purchase that fails again and again would never
+        //    look old to the audit and the metrics.
+        let has_progressed = matches!(claim, Claim::Keep(_)) || saga.is_over();
+
+        Self {
+            id: purchase.id.clone(),
+            claim: purchase.claim_no,
+            status,
+            reason: saga.reason().map(str::to_owned),
+            amount_minor: saga.amount().map(Money::amount_minor),
+            currency: saga.amount().map(|amount| amount.currency().code()),
+            saga: Json(saga.clone()),
+            timings: Json(purchase.timings),
+            answer_status: purchase.answer_status,
+            answer_body: purchase.answer_body.clone(),
+            cancel_requested,
+            claimed_by,
+            claimed_until,
+            saved_at: at,
+            progressed_at: has_progressed.then_some(at),
+        }
+    }
+}
+
+/// Copies each row of `saved` to its purchase, unless that has a newer claim.
+const UPDATE: &str = "
+    update purchase
+    set status = saved.status, reason = saved.reason,
+        amount_minor = saved.amount_minor, currency = saved.currency,
+        saga = saved.saga, timings = saved.timings,
+        answer_status = saved.answer_status, answer_body = saved.answer_body,
+        cancel_requested = saved.cancel_requested,
+        claimed_by = saved.claimed_by, claimed_until = saved.claimed_until,
+        updated_at = saved.saved_at, changed_at = coalesce(saved.progressed_at, changed_at)
+    from saved
+    where purchase_id = saved.id and claim_no = saved.claim";
+
+/// Begins a statement with `with saved (id, claim, …) as (values ($1, $2, …), …)`.
+///
+/// One list gives the names of the columns and their values, so the two cannot differ in their
+/// order. A list that lacks a field of [`Update`] does not compile.
+macro_rules! with_saved {
+    ($updates:expr, [$($field:ident),+ $(,)?]) => {{
+        let mut sql = QueryBuilder::new(concat!("with saved (", stringify!($($field),+), ") as ("));
+        sql.push_values($updates, |mut row, Update { $($field),+ }| {
+            $(row.push_bind($field);)+
+        });
+        sql.push(")");
+        sql
+    }};
+}
+
+/// Writes all updates with one statement. Returns their results in the same order.
+pub(super) async fn update_all(db: &Db, updates: &[Update]) -> sqlx::Result<Vec<PurchaseWrite>> {
+    let updated: Vec<(PurchaseId, i64)> = with_writer!(db, c => {
+        let mut sql = with_saved!(updates, [
+            id, claim, status, reason, amount_minor, currency, saga, timings, answer_status, answer_body,
+            cancel_requested, claimed_by, claimed_until, saved_at, progressed_at,
+        ]);
+        // The ids again. With the join alone, a plan that PostgreSQL has made for a small table reads
+        // the whole table.
+        let mut ids = sql.push(UPDATE).push(" and purchase_id in (").separated(", ");
+        for update in updates {
+            ids.push_bind(&update.id);
+        }
+        sql.push(") returning purchase_id, claim_no").build_query_as().fetch_all(c).await
+    })?;
+    // The id is not enough: two drivers of one purchase may save it at the same moment.
+    let result_of = |update: &Update| {
+        let is_updated = updated.iter().any(|(id, claim)| *id == update.id && *claim == update.claim);
+        if is_updated { PurchaseWrite::Done } else { PurchaseWrite::Refused }
+    };
+    Ok(updates.iter().map(result_of).collect())
+}

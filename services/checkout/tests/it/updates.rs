@@ -1,0 +1,113 @@
+//! The columns that an update of a purchase writes.
+//!
+//! Most of them are only for queries, so a purchase that is read back does not show a wrong value.
+
+use std::time::Duration;
+
+use checkout::domain::purchase::{Purchase, now};
+use checkout::domain::saga::{Outcome, Rejection};
+use checkout::store::{Driving, PurchaseWrite, Store};
+use chrono::{DateTime, Utc};
+use service_db::with_reader;
+use testkit::{TestDb, for_each_engine};
+use ticketing_types::{Currency, Money, Strategy};
+
+const CLAIM_TTL: Duration = Duration::from_secs(50);
+
+#[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
+struct Columns {
+    status: String,
+    reason: Option<String>,
+    amount_minor: Option<i64>,
+    currency: Option<String>,
+    cancel_requested: bool,
+    claimed_by: Option<String>,
+    claimed_until: DateTime<Utc>,
+    updated_at: DateTime<Utc>,
+    changed_at: Option<DateTime<Utc>>,
+}
+
+/// Returns a store with one purchase, and that purchase after so many successful steps.
+async fn after_steps(db: &TestDb, steps: usize) -> (Store, Purchase) {
+    let driving = Driving { claimed_by: "me".to_owned(), claim_ttl: CLAIM_TTL, silence_max: CLAIM_TTL };
+    let store = Store::open(db.url(), driving).await.unwrap();
+    let mut purchase = crate::store::purchase("ann", "k", Strategy::Atomic);
+    assert!(store.insert(&purchase).await.unwrap());
+    (0..steps).for_each(|_| purchase.saga.record(done()));
+    (store, purchase)
+}
+
+fn done() -> Outcome {
+    let amount = Money::new(1250, Currency::parse("EUR").unwrap()).unwrap();
+    Outcome::Done { amount: Some(amount), tickets: vec![] }
+}
+
+async fn columns(store: &Store) -> Columns {
+    with_reader!(store.db, c => sqlx::query_as("select * from purchase").fetch_one(c).await).unwrap()
+}
+
+async fn update(store: &Store, purchase: &Purchase, at: DateTime<Utc>) -> Columns {
+    assert_eq!(store.update(purchase, at).await.unwrap(), PurchaseWrite::Done);
+    columns(store).await
+}
+
+for_each_engine! {
+    async fn a_purchase_stays_claimed_until_nothing_is_left_to_do(db: TestDb) {
+        let ((store, mut purchase), at) = (after_steps(&db, 3).await, now() + Duration::from_secs(1));
+        let sold = Columns {
+            status: "pending".into(),
+            reason: None,
+            amount_minor: Some(1250),
+            currency: Some("EUR".into()),
+            cancel_requested: false,
+            claimed_by: Some("me".into()),
+            claimed_until: at + CLAIM_TTL,
+            updated_at: at,
+            changed_at: Some(at),
+        };
+        assert_eq!(update(&store, &purchase, at).await, sold);
+
+        purchase.saga.record(done());
+        let captured = Columns { status: "completed".into(), claimed_by: None, claimed_until: at, ..sold.clone() };
+        assert_eq!(update(&store, &purchase, at).await, captured);
+
+        purchase.cancel_requested = true;
+        let to_refund = Columns { status: "completed".into(), cancel_requested: true, ..sold };
+        assert_eq!(update(&store, &purchase, at).await, to_refund);
+
+        assert!(purchase.saga.cancel());
+        purchase.saga.record(done());
+        assert_eq!(update(&store, &purchase, at).await, Columns { status: "cancelled".into(), ..captured });
+    }
+
+    async fn giving_up_ends_the_claim_and_is_progress_only_at_the_end(db: TestDb) {
+        let (store, mut purchase) = after_steps(&db, 1).await;
+        purchase.saga.record(Outcome::Rejected(Rejection::new("payment-declined", "")));
+        let saved = update(&store, &purchase, now() - Duration::from_secs(3600)).await;
+        assert_eq!(saved.reason.as_deref(), Some("payment-declined"));
+
+        store.give_up(&purchase).await;
+        let paused = columns(&store).await;
+        let (updated_at, claimed_until) = (paused.updated_at, paused.updated_at + CLAIM_TTL / 5);
+        assert!(updated_at > saved.updated_at);
+        assert_eq!(paused, Columns { claimed_by: None, claimed_until, updated_at, ..saved });
+
+        purchase.saga.record(done());
+        store.give_up(&purchase).await;
+        let ended = columns(&store).await;
+        assert_eq!((ended.status.as_str(), ended.changed_at), ("rejected", Some(ended.updated_at)));
+    }
+
+    async fn the_earlier_function_save_still_updates_and_deletes(db: TestDb) {
+        let (store, mut purchase) = after_steps(&db, 0).await;
+        let overtaken = Purchase { claim_no: 0, ..purchase.clone() };
+        #[allow(deprecated)]
+        let save = async |purchase: &Purchase| store.save(purchase, now()).await.unwrap();
+        assert!(!save(&overtaken).await);
+        assert!(save(&purchase).await);
+        assert!(columns(&store).await.changed_at.is_some());
+        purchase.saga.record(Outcome::Busy(Rejection::new("contended", "")));
+        assert!(save(&purchase).await);
+        assert_eq!(store.get(&purchase.id).await.unwrap(), None);
+    }
+}
