@@ -5,6 +5,7 @@
 //! [`real`] runs against the real ones.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
+mod announcing;
 mod bad_input;
 mod buying;
 mod cancelling;

@@ -1,0 +1,58 @@
+//! A purchase is deleted if inventory was busy, but not if a buyer has got its id.
+//!
+//! Each test gets the id from one kind of answer, while the purchase waits for its seats. Then
+//! inventory answers "busy". The third such answer is the list of purchases, which `buying.rs` tests.
+
+use std::time::Duration;
+
+use testkit::{TestDb, eventually, for_each_engine};
+
+use crate::shop::{SOON, Shop, order};
+use crate::world::{Call, Trouble};
+
+/// Opens a shop whose requests wait so long for their purchase.
+async fn open(db: TestDb, budget: Duration) -> Shop {
+    Shop::open_with(db, 100, 1, |config| {
+        (config.budget, config.lock_wait) = (budget, Duration::ZERO);
+        // The recovery worker continues a purchase after a fifth of this time.
+        config.recovery_stale = Duration::from_secs(1);
+    })
+    .await
+}
+
+async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
+    shop.world.go_on();
+    eventually(SOON, "the purchase to be completed", async || {
+        let shown = shop.get(&format!("/v1/purchases/{id}")).await;
+        assert_ne!(shown.status, 404, "a buyer has the id of a purchase that was deleted");
+        (shown.state() == "completed").then_some(())
+    })
+    .await;
+}
+
+for_each_engine! {
+    async fn an_id_that_a_retry_has_got_stays_valid(db: TestDb) {
+        let shop = open(db, SOON).await;
+        // The second entry is for the recovery worker, if the claim runs out on a busy machine.
+        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy).next(Call::PlaceHold, Trouble::Stuck);
+        tokio::spawn(shop.buying("k-1", &order("ann", 1)).send());
+        let is_waiting = async || (shop.world.calls(Call::PlaceHold) > 0).then_some(());
+        eventually(SOON, "a hold that waits", is_waiting).await;
+        let retry = shop.buy("k-1", &order("ann", 1)).await;
+        assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
+        assert_that_it_survives_a_busy_inventory(&shop, &retry.id()).await;
+    }
+
+    async fn an_id_that_came_with_202_stays_valid(db: TestDb) {
+        let shop = open(db, Duration::from_millis(100)).await;
+        // On a busy machine, the time may end before the purchase is saved. That answer has no id.
+        let mut key = 0;
+        let pending = eventually(SOON, "the answer 202", async || {
+            key += 1;
+            shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
+            Some(shop.buy(&key.to_string(), &order("ann", 1)).await).filter(|answer| answer.status == 202)
+        })
+        .await;
+        assert_that_it_survives_a_busy_inventory(&shop, &pending.id()).await;
+    }
+}
