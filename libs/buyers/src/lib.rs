@@ -19,6 +19,7 @@
 //!
 //! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step. [`paused`] is a
 //! round of two buyers in a fixed order, and [`failover`] one in which the leader of the lock cluster is cut off.
+//! A [`Stepper`] stops a purchase between two of its steps, for [`paused`] and for the labs.
 
 pub mod answer;
 pub mod burst;
@@ -34,6 +35,7 @@ pub mod report;
 pub mod round;
 pub mod shop;
 pub mod stats;
+mod stepper;
 pub mod storm;
 mod tether;
 
@@ -46,4 +48,5 @@ pub use plan::{Plan, RunId, StormPlan};
 pub use progress::{Phase, Progress, RoundProgress};
 pub use report::{Medians, RoundReport, StormReport, StrategyReport, StrategyVerdict};
 pub use shop::{Shop, ShopError};
+pub use stepper::{Stepper, Stop};
 pub use tether::Tether;

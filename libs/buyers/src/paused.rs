@@ -11,17 +11,16 @@
 use std::time::{Duration, Instant};
 
 use futures::future::{join_all, try_join_all};
-use service_kit::breakpoints::Orders;
-use ticketing_types::header;
+use reqwest::header::HeaderMap;
 use ticketing_types::stepping::Step;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::judge::{self, Race};
-use crate::{Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError};
-
-/// How often the breakpoint is read, which also renews it.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+use crate::stepper::LOOK_EVERY;
+use crate::{
+    Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop,
+};
 
 /// Runs and judges a round for each plan, which has one seat. The rounds run at the same time, so that all wait for the same
 /// expiry. The shop must allow faults.
@@ -36,48 +35,41 @@ pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec
     join_all(holders.into_iter().map(|holder| holder.overtake(begun, progress))).await.into_iter().collect()
 }
 
-/// The first buyer's purchase. If this is dropped, the purchase continues when its breakpoint expires.
+/// The first buyer's purchase.
 struct Holder<'a> {
     shop: &'a Shop,
     plan: &'a Plan,
-    breakpoints: String,
-    purchase: AbortOnDropHandle<Vec<Record>>,
+    purchase: Stepper<Vec<Record>>,
 }
 
 impl<'a> Holder<'a> {
     /// Sends the purchase, and waits until it is paused behind its read, or has ended.
     async fn pause(shop: &'a Shop, plan: &'a Plan, begun: Instant) -> Result<Self, ShopError> {
-        let breakpoints = format!("inventory.{}", uuid::Uuid::new_v4().simple());
-        shop.order(&breakpoints, &paused_behind_the_read()).await.map_err(explain)?;
-        let purchase =
-            buy(shop.clone(), plan.burst_order(0), Some(breakpoints.clone()), plan.request_timeout, begun);
-        let holder =
-            Self { shop, plan, breakpoints, purchase: AbortOnDropHandle::new(tokio::spawn(purchase)) };
-        while !holder.is_paused().await? && !holder.purchase.is_finished() {
-            sleep(LOOK_EVERY).await;
-        }
-        Ok(holder)
+        let request = |headers| buy(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, begun);
+        let purchase = Stepper::start(shop, Stop::LosingLock("read"), request).await.map_err(explain)?;
+        // The timeout of the purchase limits this wait.
+        purchase.wait(Duration::MAX).await?;
+        Ok(Self { shop, plan, purchase })
     }
 
     async fn is_paused(&self) -> Result<bool, ShopError> {
-        let step = self.shop.order(&self.breakpoints, &paused_behind_the_read()).await?;
-        Ok(matches!(step, Some(Step::ReadStock { .. })))
+        Ok(matches!(self.purchase.step().await?, Some(Step::ReadStock { .. })))
     }
 
     /// Lets the second buyer buy, then lets the first one continue.
     async fn overtake(self, begun: Instant, progress: &Progress) -> Result<RoundReport, ShopError> {
         let (shop, plan) = (self.shop, self.plan);
-        let second = buy(shop.clone(), plan.burst_order(1), None, plan.request_timeout, begun);
+        let second = buy(shop.clone(), plan.burst_order(1), HeaderMap::new(), plan.request_timeout, begun);
         let second = AbortOnDropHandle::new(tokio::spawn(second));
         while !second.is_finished() {
+            // Reports a shop that is gone, long before the second buyer would give up.
             self.is_paused().await?;
             sleep(LOOK_EVERY).await;
         }
         let mut records = second.await.expect("a buyer does not panic");
         let was_overtaken =
             records.iter().any(|record| record.answer.is_completed()) && self.is_paused().await?;
-        shop.order(&self.breakpoints, &Orders::default()).await?;
-        records.extend(self.purchase.await.expect("a buyer does not panic"));
+        records.extend(self.purchase.finish().await?);
 
         let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
         // From the event's audit, because the counters of an instance also have the writes of the other rounds.
@@ -92,24 +84,11 @@ impl<'a> Holder<'a> {
     }
 }
 
-fn paused_behind_the_read() -> Orders {
-    Orders { wait_at: vec!["read".to_owned()], pause: true, drop_reply_at: None }
-}
-
-/// Sends an order until its outcome is known, at most for `timeout`.
-async fn buy(
-    shop: Shop,
-    order: Order,
-    breakpoints: Option<String>,
-    timeout: Duration,
-    begun: Instant,
-) -> Vec<Record> {
+/// Sends an order with these further headers until its outcome is known, at most for `timeout`.
+async fn buy(shop: Shop, order: Order, headers: HeaderMap, timeout: Duration, begun: Instant) -> Vec<Record> {
     let mut records = Vec::new();
     loop {
-        let mut request = shop.purchase(&order, timeout);
-        if let Some(name) = &breakpoints {
-            request = request.header(header::BREAKPOINTS, name);
-        }
+        let request = shop.purchase(&order, timeout).headers(headers.clone());
         let sent = Instant::now();
         let answer = Answer::read(request.send().await).await;
         let pause = answer.retry_pause().filter(|_| begun.elapsed() < timeout);

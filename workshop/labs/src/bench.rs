@@ -8,6 +8,7 @@ use buyers::shop::CutOwner;
 use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, ShopError, Tether};
 use exercises::Lang;
 use reqwest::Method;
+use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use service_kit::{Secret, input, ready};
 use tempfile::TempDir;
@@ -34,7 +35,7 @@ const LINK_WITHIN: Duration = Duration::from_secs(2);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
 const LAST_LOOK: Duration = Duration::from_millis(500);
 /// How long to wait until all purchases have ended, or until the lock cluster has a leader again.
-const REST: Duration = Duration::from_secs(30);
+pub(crate) const REST: Duration = Duration::from_secs(30);
 
 /// The shop of a lab.
 pub(crate) struct Bench {
@@ -175,7 +176,7 @@ impl Bench {
 
     /// Sends an order until its outcome is known.
     pub(crate) async fn buy_to_the_end(&self, order: &Order) -> Answer {
-        buy_to_the_end(&self.shop, order, &[]).await
+        buy_to_the_end(&self.shop, order, HeaderMap::new()).await
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
@@ -239,11 +240,10 @@ impl Bench {
 }
 
 /// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page does.
-pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: &[(&str, &str)]) -> Answer {
+pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: HeaderMap) -> Answer {
     let until = Instant::now() + TIMEOUT;
     loop {
-        let request = shop.purchase(order, TIMEOUT);
-        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request = shop.purchase(order, TIMEOUT).headers(headers.clone());
         let answer = Answer::read(request.send().await).await;
         match answer.retry_pause() {
             Some(pause) if Instant::now() < until => tokio::time::sleep(pause).await,

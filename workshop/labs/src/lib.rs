@@ -14,7 +14,6 @@
 //! | `pager` | prints the results, and waits until the learner has read them |
 //! | `bench` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
-//! | `stepper` | runs a purchase step by step |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
 //! | `race`, `cluster`, `paused`, `money`, `locks`, `isolation` | the labs |
 //! | `distance`, `failover`, `slow_work`, `second_half` | the second experiments of labs 3, 4 and 7, and how they are printed |
@@ -40,7 +39,6 @@ mod projector;
 mod race;
 mod second_half;
 mod slow_work;
-mod stepper;
 mod terminal;
 mod words;
 pub mod workshop;

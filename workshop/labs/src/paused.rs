@@ -3,16 +3,15 @@
 //! Then either of them can write first. The fencing token refuses Ana's write after Ben's. It accepts her write before Ben's,
 //! and then only the row's version refuses his. All tokens and numbers that the lab prints come from the shop.
 
-use buyers::Plan;
+use buyers::{Answer, Plan, Stepper, Stop};
 use exercises::layout;
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
 use ticketing_types::Strategy;
 use ticketing_types::stepping::Step;
 
-use crate::bench::Bench;
+use crate::bench::{Bench, REST, buy_to_the_end};
 use crate::page::Page;
-use crate::stepper::{Stepper, wait_for_all};
 use crate::words::*;
 use crate::{RightGuess, projector, terminal};
 
@@ -33,6 +32,9 @@ const SALES: [(Word, Strategy, usize); 4] = [
 /// The steps of one sale in their order: the buyer, and what the shop has reported, if anything.
 type Steps = Vec<(usize, Option<Step>)>;
 
+/// The purchases of one sale. Each is sent with its buyer's first step.
+type Pair = [Option<Stepper<Answer>>; 2];
+
 /// Returns the order of the steps: the buyer, and the breakpoint behind the step.
 fn script(first: usize) -> [(usize, &'static str); 6] {
     [(ANA, "lock"), (ANA, "read"), (BEN, "lock"), (BEN, "read"), (first, "write"), (1 - first, "write")]
@@ -40,18 +42,16 @@ fn script(first: usize) -> [(usize, &'static str); 6] {
 
 pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
     let plans = try_join_all(SALES.map(|(_, strategy, _)| bench.sale(strategy, 1))).await?;
-    let buyers_of = |plan: &Plan| [0, 1].map(|buyer| Stepper::new(plan.burst_order(buyer)));
-    let mut buyers: Vec<_> = plans.iter().map(buyers_of).collect();
-    let steps = play(bench, &mut buyers).await?;
+    let mut pairs = SALES.map(|_| Pair::default());
+    let steps = play(bench, &plans, &mut pairs).await?;
     // In each sale, Ben still waits behind his write.
-    let sql = join_all(buyers.iter().map(|pair| pair[BEN].sql(bench))).await;
-    let answers = try_join_all(buyers.into_iter().flatten().map(|buyer| buyer.finish(bench))).await?;
+    let sql = join_all(pairs.iter().map(async |pair| pair[BEN].as_ref()?.sql().await)).await;
+    let answers = try_join_all(pairs.into_iter().flatten().flatten().map(Stepper::finish)).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), bench.say(REFUSED_BY)]];
     let (mut results, mut scenes) = (Vec::new(), Vec::new());
     for (at, (name, ..)) in SALES.into_iter().enumerate() {
-        let [ana, ben] = [ANA, BEN]
-            .map(|buyer| answers[2 * at + buyer].as_ref().map_or(bench.say(UNKNOWN), |it| bench.outcome(it)));
+        let [ana, ben] = [ANA, BEN].map(|buyer| bench.outcome(&answers[2 * at + buyer]));
         rows.push(vec![bench.say(name), ana, ben, bench.say(refused_by(&steps[at]))]);
         let audit = bench.audit(&plans[at]).await?;
         results.push((audit.sold, refused_by(&steps[at])));
@@ -74,19 +74,31 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
 }
 
 /// Makes each step in all sales at the same time, so that the learner waits for one expiry only.
-async fn play(bench: &Bench, buyers: &mut [[Stepper; 2]]) -> anyhow::Result<Vec<Steps>> {
+async fn play(bench: &Bench, plans: &[Plan], pairs: &mut [Pair]) -> anyhow::Result<Vec<Steps>> {
     let mut steps = vec![Steps::new(); SALES.len()];
     for turn in 0..script(ANA).len() {
         let moves = SALES.map(|(.., first)| script(first)[turn]);
-        for (pair, (buyer, breakpoint)) in buyers.iter_mut().zip(moves) {
-            pair[buyer].run_to(bench, breakpoint, (buyer, breakpoint) == (ANA, "read")).await?;
+        for (at, (buyer, step)) in moves.into_iter().enumerate() {
+            let stop =
+                if (buyer, step) == (ANA, "read") { Stop::LosingLock(step) } else { Stop::KeepingLock(step) };
+            match &pairs[at][buyer] {
+                Some(purchase) => purchase.run_to(stop).await?,
+                None => pairs[at][buyer] = Some(send(bench, &plans[at], buyer, stop).await?),
+            }
         }
-        wait_for_all(bench, &buyers.iter().flatten().collect::<Vec<_>>()).await?;
+        try_join_all(pairs.iter().flatten().flatten().map(|purchase| purchase.wait(REST))).await?;
         for (at, (buyer, _)) in moves.into_iter().enumerate() {
-            steps[at].push((buyer, buyers[at][buyer].step(bench).await?));
+            let purchase = pairs[at][buyer].as_ref().expect("it was sent above");
+            steps[at].push((buyer, purchase.step().await?));
         }
     }
     Ok(steps)
+}
+
+async fn send(bench: &Bench, plan: &Plan, buyer: usize, stop: Stop) -> anyhow::Result<Stepper<Answer>> {
+    let (shop, order) = (bench.shop.clone(), plan.burst_order(buyer as u32));
+    let purchase = |headers| async move { buy_to_the_end(&shop, &order, headers).await };
+    Ok(Stepper::start(&bench.shop, stop, purchase).await?)
 }
 
 fn refused_by(steps: &Steps) -> Word {

@@ -80,7 +80,7 @@ pub(crate) fn scene(
     plan: &Plan,
     steps: &[(usize, Option<Step>)],
     sql: Option<&str>,
-    answers: &[Option<Answer>],
+    answers: &[Answer],
     audit: &AuditReport,
 ) -> Option<Value> {
     let column = |buyer: usize| {
@@ -90,7 +90,7 @@ pub(crate) fn scene(
             numbers[step.position()] = Some(number);
             own.push(step);
         }
-        let answer = answers[buyer].as_ref()?;
+        let answer = &answers[buyer];
         let answer =
             if answer.is_completed() { "ticket" } else { answer.slug.as_deref().unwrap_or("pending") };
         // The second buyer has got the lock while the first was inside the critical section.

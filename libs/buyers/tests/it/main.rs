@@ -1,5 +1,6 @@
 //! Whole rounds against a toy shop: one that keeps its promises, and three that break one each.
 
+mod stepper;
 mod toy;
 
 use std::time::Duration;

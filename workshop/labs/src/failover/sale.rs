@@ -9,8 +9,8 @@ use ticketing_types::Strategy;
 
 use super::SALE_MAX;
 use super::redis_pair::RedisPair;
-use super::shop::SeparateShop;
-use crate::bench::wait_until;
+use super::shop::{SeparateShop, has_lock};
+use crate::bench::{REST, wait_until};
 
 /// What the lock service did with a buyer's request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -58,7 +58,7 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
 
     // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
     let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
-    wait_until(async || Ok(ana.has_lock().await? || ana.has_ended())).await?;
+    ana.wait(REST).await?;
     let (ana_has_ended, holder) = (ana.has_ended(), service.lasting_holder(&lock).await?);
 
     // 3. A follower takes over.
@@ -67,17 +67,13 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     // 4. Ben asks. His instance may need a retry to find the new leader.
     let ben = shop.ask(&plan, 1, SALE_MAX).await?;
     let is_taken = async || service.has_kept(&lock, holder.as_deref()).await;
-    wait_until(async || {
-        ana.has_lock().await?; // keeps her waiting
-        Ok(ben.has_lock().await? || ben.has_ended() || is_taken().await?)
-    })
-    .await?;
-    let of_ben = match (ben.has_lock().await?, is_taken().await?) {
+    wait_until(async || Ok(has_lock(&ben).await? || ben.has_ended() || is_taken().await?)).await?;
+    let of_ben = match (has_lock(&ben).await?, is_taken().await?) {
         (true, false) => Lock::Granted,
         (false, true) => Lock::Taken,
         _ => Lock::Unknown,
     };
-    let ana_has_lock = ana.has_lock().await? && holder.is_some();
+    let ana_has_lock = has_lock(&ana).await? && holder.is_some();
 
     // 5. Each buyer who has the lock writes.
     let answers = [ana.finish().await?, ben.finish().await?];

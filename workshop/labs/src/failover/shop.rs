@@ -9,17 +9,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use buyers::{Plan, RunId, Shop, Tether};
-use reqwest::header::{HeaderMap, HeaderValue};
-use service_kit::breakpoints::Orders;
+use buyers::{Plan, RunId, Shop, Stepper, Stop, Tether};
+use reqwest::header::HeaderMap;
 use service_kit::{CallError, Peer, http_client};
-use ticketing_types::header::BREAKPOINTS;
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::LOCK_TTL;
 use crate::bench::wait_until;
@@ -69,20 +66,18 @@ impl SeparateShop {
         let urls = self.door.instances("inventory").await?;
         let url =
             urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
+        let instance = Shop::new(&url)?.without_retries();
         let inventory = Peer::new(&http_client(), "inventory", &[url], TIMEOUT)?;
-        let order = plan.burst_order(buyer);
-        let name = format!("inventory.{}", order.idempotency_key);
-        wait_at(&inventory, &name, Some("read")).await?;
-
-        let mut headers = HeaderMap::from(&CallContext::with_strategy(plan.strategy));
-        headers.insert(BREAKPOINTS, HeaderValue::from_str(&name)?);
-        let (peer, path) = (inventory.clone(), format!("/v1/holds/{}", order.idempotency_key));
+        let (order, context) = (plan.burst_order(buyer), CallContext::with_strategy(plan.strategy));
+        let path = format!("/v1/holds/{}", order.idempotency_key);
         let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
-        let request = tokio::spawn(async move {
-            peer.put(&path).json(&hold).context(headers).retry_for::<HoldView>(retry_for).await?;
-            Ok(peer.post(path + "/confirm").retry_for::<ConfirmedHold>(TIMEOUT).await?.body.tickets.len())
-        });
-        Ok(Buyer { inventory, name, request: AbortOnDropHandle::new(request) })
+        let request = |mut headers: HeaderMap| async move {
+            headers.extend(HeaderMap::from(&context));
+            inventory.put(&path).json(&hold).context(headers).retry_for::<HoldView>(retry_for).await?;
+            let confirmed = inventory.post(path + "/confirm").retry_for::<ConfirmedHold>(TIMEOUT).await?;
+            Ok(confirmed.body.tickets.len())
+        };
+        Ok(Stepper::start(&instance, Stop::KeepingLock("read"), request).await?)
     }
 
     /// Waits until the lock cluster has a leader other than `old`, and returns it.
@@ -98,32 +93,11 @@ impl SeparateShop {
 }
 
 /// A request for the seat. With the lock, it reads the stock, and then waits at a breakpoint before it writes.
-pub(super) struct Buyer {
-    inventory: Peer,
-    name: String,
-    request: AbortOnDropHandle<Result<usize, CallError>>,
-}
+/// It ends with the number of its tickets, or with the reason why it has none.
+pub(super) type Buyer = Stepper<Result<usize, CallError>>;
 
-impl Buyer {
-    /// Whether the request has got the lock, and has read that the seat is free. Each call renews the breakpoint.
-    pub(super) async fn has_lock(&self) -> anyhow::Result<bool> {
-        let step = wait_at(&self.inventory, &self.name, Some("read")).await?;
-        Ok(!self.has_ended() && matches!(step, Some(Step::ReadStock { available: 1, .. })))
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        self.request.is_finished()
-    }
-
-    /// Lets the request write. Returns the number of its tickets, or why it has none.
-    pub(super) async fn finish(self) -> anyhow::Result<Result<usize, CallError>> {
-        wait_at(&self.inventory, &self.name, None).await?;
-        Ok(self.request.await?)
-    }
-}
-
-/// Sets the breakpoint of a request. Returns the step behind which it waits.
-async fn wait_at(inventory: &Peer, name: &str, breakpoint: Option<&str>) -> Result<Option<Step>, CallError> {
-    let orders = Orders { wait_at: breakpoint.into_iter().map(Into::into).collect(), ..Orders::default() };
-    Ok(inventory.put(format!("/v1/breakpoints/{name}")).json(&orders).send().await?.body)
+/// Whether the request has got the lock, and has read that the seat is free.
+pub(super) async fn has_lock(buyer: &Buyer) -> anyhow::Result<bool> {
+    let step = buyer.step().await?;
+    Ok(!buyer.has_ended() && matches!(step, Some(Step::ReadStock { available: 1, .. })))
 }

@@ -1,0 +1,154 @@
+//! [`Stepper`]: a real purchase that waits at a breakpoint of inventory until the client lets it continue.
+//!
+//! The client chooses the order of the steps, so that order is the same on a slow machine. A
+//! breakpoint expires unless it is renewed (`libs/kit/src/breakpoints.rs`), and a task does that
+//! for as long as the stepper exists. If the client crashes, the purchase continues by itself.
+//!
+//! A scene of the front door has its own code (`stage/workers/scenes/purchases.rs`). It is no
+//! client: it gives different orders to checkout and to inventory, over its own connections.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use reqwest::header::{HeaderMap, HeaderValue};
+use service_kit::breakpoints::Orders;
+use ticketing_types::header::BREAKPOINTS;
+use ticketing_types::stepping::{Report, Step};
+use tokio::sync::Mutex;
+use tokio::time::sleep;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{Shop, ShopError};
+
+/// Much less than the lease of a breakpoint, so that several renewals in a row may fail.
+const RENEW_EVERY: Duration = Duration::from_secs(1);
+/// How often a client that waits for a step asks the shop.
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Timeout of a request to an inner port of the shop, which may be closed to this computer.
+const INNER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Where a request waits: behind one of the [steps](ticketing_types::stepping::BREAKPOINTS), such as `read`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    /// The request keeps its lock while it waits.
+    KeepingLock(&'static str),
+    /// The request also stops its keep-alive, as a paused process does. So its lock expires.
+    LosingLock(&'static str),
+}
+
+/// A request that waits at breakpoints, and ends with a `T`.
+///
+/// Dropping it removes the breakpoint, and closes the connection of the request.
+#[derive(Debug)]
+pub struct Stepper<T> {
+    breakpoint: Arc<Breakpoint>,
+    request: AbortOnDropHandle<T>,
+    _renewals: DropGuard,
+}
+
+impl<T: Send + 'static> Stepper<T> {
+    /// Sets the breakpoint, and then starts `request`, which must send the headers that it gets.
+    ///
+    /// `shop` is the front door, or the one instance of inventory that the request calls.
+    pub async fn start<F>(
+        shop: &Shop,
+        stop: Stop,
+        request: impl FnOnce(HeaderMap) -> F,
+    ) -> Result<Self, ShopError>
+    where
+        F: Future<Output = T> + Send + 'static,
+    {
+        let name = format!("inventory.{}", uuid::Uuid::new_v4().simple());
+        let mut headers = HeaderMap::new();
+        headers.insert(BREAKPOINTS, HeaderValue::from_str(&name).expect("letters, digits and a dot"));
+        let breakpoint = Arc::new(Breakpoint { shop: shop.clone(), name, orders: Mutex::new(stop.orders()) });
+
+        // The task starts first, because orders that fail may still have reached an instance.
+        let dropped = CancellationToken::new();
+        tokio::spawn(breakpoint.clone().renew_until(dropped.clone()));
+        let _renewals = dropped.drop_guard();
+        breakpoint.send(shop).await?;
+        Ok(Self { breakpoint, request: AbortOnDropHandle::new(tokio::spawn(request(headers))), _renewals })
+    }
+
+    /// Lets the request continue to a later breakpoint. [`Stepper::wait`] waits for its arrival.
+    pub async fn run_to(&self, stop: Stop) -> Result<(), ShopError> {
+        self.breakpoint.change(stop.orders()).await
+    }
+
+    /// Waits until the request is at its breakpoint or has ended, but at most for this time.
+    pub async fn wait(&self, at_most: Duration) -> Result<(), ShopError> {
+        let begun = Instant::now();
+        while !self.has_ended() && self.step().await?.is_none() && begun.elapsed() < at_most {
+            sleep(LOOK_EVERY).await;
+        }
+        Ok(())
+    }
+
+    /// Asks the shop for the step behind which the request waits. `None` if it is not at its breakpoint.
+    pub async fn step(&self) -> Result<Option<Step>, ShopError> {
+        self.breakpoint.send(&self.breakpoint.shop).await
+    }
+
+    /// Returns the statement of the write behind which the request waits. The front door does not
+    /// pass it on, so this asks the instances that the front door names.
+    pub async fn sql(&self) -> Option<String> {
+        let Breakpoint { shop, name, orders } = &*self.breakpoint;
+        let (urls, orders) = (shop.instances("inventory").await.ok()?, orders.lock().await);
+        let reports = urls.into_iter().map(async |url| {
+            let request = shop.http().put(format!("{url}/v1/breakpoints/{name}")).json(&*orders);
+            request.timeout(INNER_TIMEOUT).send().await.ok()?.json::<Report>().await.ok()?.sql
+        });
+        join_all(reports).await.into_iter().flatten().next()
+    }
+
+    /// Whether the request has its result.
+    pub fn has_ended(&self) -> bool {
+        self.request.is_finished()
+    }
+
+    /// Lets the request run to its end, and returns its result.
+    pub async fn finish(self) -> Result<T, ShopError> {
+        self.breakpoint.change(Orders::default()).await?;
+        Ok(self.request.await.expect("a buyer does not panic"))
+    }
+}
+
+impl Stop {
+    fn orders(self) -> Orders {
+        let (Self::KeepingLock(step) | Self::LosingLock(step)) = self;
+        let pause = matches!(self, Self::LosingLock(_));
+        Orders { wait_at: vec![step.to_owned()], pause, drop_reply_at: None }
+    }
+}
+
+/// What a stepper shares with the task that renews its breakpoint.
+#[derive(Debug)]
+struct Breakpoint {
+    shop: Shop,
+    name: String,
+    /// Locked while they are sent, so that a renewal cannot overtake newer orders.
+    orders: Mutex<Orders>,
+}
+
+impl Breakpoint {
+    async fn send(&self, shop: &Shop) -> Result<Option<Step>, ShopError> {
+        shop.order(&self.name, &*self.orders.lock().await).await
+    }
+
+    async fn change(&self, orders: Orders) -> Result<(), ShopError> {
+        *self.orders.lock().await = orders;
+        self.send(&self.shop).await.map(drop)
+    }
+
+    /// Ignores errors: the next renewal is the retry, and a breakpoint that remains expires.
+    async fn renew_until(self: Arc<Self>, dropped: CancellationToken) {
+        let shop = self.shop.without_retries();
+        while dropped.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some() {
+            _ = self.send(&shop).await;
+        }
+        _ = shop.order(&self.name, &Orders::default()).await;
+    }
+}
