@@ -1,12 +1,11 @@
 //! Applies 10,000 random histories to the real state and to a simple model, and compares both after each
 //! command.
 //!
-//! A failing history is shortened before it is printed. To run the same histories again, set `LOCK_CORE_SEED`
-//! to the printed seed. `LOCK_CORE_CASES` sets their number.
+//! A failing history is shortened before it is printed. Each run tries the same histories: `LOCK_CORE_SEED`
+//! chooses others, and `LOCK_CORE_CASES` sets their number.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::mem;
 
 use lock_core::*;
@@ -25,7 +24,7 @@ thread_local! {
 
 #[test]
 fn the_state_behaves_like_the_simple_model() {
-    let seed = number("LOCK_CORE_SEED").unwrap_or_else(|| RandomState::new().hash_one("seed"));
+    let seed = number("LOCK_CORE_SEED").unwrap_or(1);
     let cases = number("LOCK_CORE_CASES").unwrap_or(10_000) as u32;
     println!("{cases} histories; repeat them with LOCK_CORE_SEED={seed} LOCK_CORE_CASES={cases}");
 
