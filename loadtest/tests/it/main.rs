@@ -7,16 +7,16 @@
 mod toy;
 
 mod causes;
+mod conclusions;
+mod everyday_traffic;
 mod figures;
 mod k6;
 mod leader;
 mod outputs;
 mod profiles;
 mod race;
-mod results;
 mod sale;
 mod surroundings;
-mod traffic;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

@@ -15,8 +15,9 @@ const NOT_HEARING: &[&str] = &["sh", "-c", "trap '' HUP INT QUIT; exec \"$@\"", 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
-    let shell = Shell::start().await;
-    for signal in ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"] {
+    // All at once, because `lockctl` gives the remaining `cat` three seconds to end.
+    let signals = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"].map(async |signal| {
+        let shell = Shell::start().await;
         let script = format!("trap 'exit 3' {signal}; exec 3<&0; echo held; cat <&3 & wait");
         let args = ["lock", "gate", "--", "sh", "-c", &script];
         let (mut holder, _input) = held(shell.command_by(HEARING, &args)).await;
@@ -25,7 +26,8 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(3), "SIG{signal}");
         assert_eq!(shell.json(&["list"]).await["locks"], serde_json::json!([]));
-    }
+    });
+    futures::future::join_all(signals).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,8 +2,16 @@
 
 use lock_sim::{Plan, Plant, run};
 
-/// Few seeds lose an acknowledged write. This one does, so trying it first saves minutes.
-const LOSES_A_WRITE: u64 = 192;
+/// Returns a seed that shows this bug soon. It only saves time: if it finds nothing, the others are tried.
+fn first_seed(plant: Plant) -> Option<u64> {
+    match plant {
+        // Few seeds lose an acknowledged write.
+        Plant::AcknowledgeBeforeFlush => Some(192),
+        // Seed 1 finds it too, but takes fifteen times as long.
+        Plant::ExpireRegardless => Some(4),
+        _ => None,
+    }
+}
 
 /// Asserts that `check` finds the bug in one of the seeds up to `seed_max`.
 fn assert_found(plant: Plant, check: &str, seed_max: u64) {
@@ -12,9 +20,8 @@ fn assert_found(plant: Plant, check: &str, seed_max: u64) {
         let report = run(&plan);
         report.violations.iter().any(|violation| violation.starts_with(check))
     };
-    let first = (plant == Plant::AcknowledgeBeforeFlush).then_some(LOSES_A_WRITE);
     assert!(
-        first.into_iter().chain(1..=seed_max).any(finds),
+        first_seed(plant).into_iter().chain(1..=seed_max).any(finds),
         "{check} does not find {plant:?} in {seed_max} seeds"
     );
 }

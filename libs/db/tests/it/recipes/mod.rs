@@ -16,6 +16,7 @@ mod tables;
 
 use std::collections::BTreeSet;
 
+use futures::StreamExt as _;
 use money::{AfterError, CASES};
 use orders::Stage;
 use pages::Recipes;
@@ -28,10 +29,15 @@ const WITHOUT_VERSION: &str =
 /// The quick run tries one pair of ways for each story, and another pair for the next story.
 #[tokio::test]
 async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
-    let Some(db) = testkit::postgres().await else { return };
-    let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
-    tables::create_tables(&mut stage, &recipes).await;
-    for (number, story) in STORIES.iter().enumerate() {
+    // A story mostly waits for its database, so several run at once, each in its own one.
+    const STORIES_AT_ONCE: usize = 4;
+    if testkit::postgres().await.is_none() {
+        return;
+    }
+    let judge = async |(number, story): (usize, &Story)| {
+        let db = testkit::postgres().await.expect("another database");
+        let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
+        tables::create_tables(&mut stage, &recipes).await;
         let pairs = story.pairs_of_ways();
         let sample = number % pairs.len();
         let mut tried = 0;
@@ -40,7 +46,8 @@ async fn seats_tickets_and_money_stay_right_whichever_two_recipes_meet() {
             tried += result.unwrap_or_else(|why| panic!("{}, with {ways:?}: {why}", story.name));
         }
         println!("{}: {tried} orders", story.name);
-    }
+    };
+    futures::stream::iter(STORIES.iter().enumerate()).for_each_concurrent(STORIES_AT_ONCE, &judge).await;
 }
 
 #[tokio::test]

@@ -19,6 +19,14 @@ fn write_old(folder: &Path, names: &[&str]) {
     names.iter().for_each(|name| std::fs::write(folder.join(name), OLD).unwrap());
 }
 
+/// Returns the address of a server that is no shop. A run against it fails at once, but it waits 20 seconds for a stopped shop.
+async fn another_server() -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, axum::Router::new()).into_future());
+    url
+}
+
 #[tokio::test]
 async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
     let (toy, out, (_port, stopped)) = (ToyShop::start(None).await, folder_with(""), stopped_shop());
@@ -32,15 +40,15 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
 
 #[tokio::test]
 async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
-    let (_port, stopped) = stopped_shop();
+    let no_shop = another_server().await;
     let cases: [(String, &[&str], i32); 5] = [
         (
-            format!("{SALE} {REPORTS} --pdf-print-html p.html --host {stopped}"),
+            format!("{SALE} {REPORTS} --pdf-print-html p.html --host {no_shop}"),
             &["r.md", "r.json", "p.html"],
             3,
         ),
         (format!("sale --script wrong.toml {REPORTS}"), GOOSE, 3),
-        (format!("compare --script s.js --target {stopped}"), &["script.json"], 3),
+        (format!("compare --script s.js --target {no_shop}"), &["script.json"], 3),
         (format!("run s.js {REPORTS} --summary-export e.json"), &["r.html", "r.md", "r.json", "e.json"], 107),
         ("run s.js --no-summary --summary-export e.json".to_owned(), &["e.json"], 107),
     ];
@@ -85,8 +93,8 @@ async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
 
 #[tokio::test]
 async fn a_mistyped_command_changes_no_report() {
-    let (_port, stopped) = stopped_shop();
-    let sale = |flags| format!("sale {REPORTS} --host {stopped} {flags}");
+    let no_shop = another_server().await;
+    let sale = |flags| format!("sale {REPORTS} --host {no_shop} {flags}");
     let cases = [
         sale("--userz 2"),
         sale("--threshold soldd>1"),
@@ -112,7 +120,7 @@ async fn a_mistyped_command_changes_no_report() {
 #[tokio::test]
 async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails() {
     for_each_at_once(["r.json", "r.json.gz"], async |name| {
-        let (toy, out, (_port, stopped)) = (ToyShop::start(None).await, folder_with(""), stopped_shop());
+        let (toy, out, no_shop) = (ToyShop::start(None).await, folder_with(""), another_server().await);
         let sale = async |flags: &str, url: &str| {
             let words = format!("{SALE} --report-file {name} --report-file r.md --host {url} {flags}");
             loadtest(words.trim_end(), out.path()).await.0
@@ -120,7 +128,7 @@ async fn a_report_that_is_also_the_baseline_keeps_its_figures_when_the_run_fails
         assert_eq!(sale("", &toy.base()).await, Some(0));
         let (figures, baseline) = (json(out.path(), name), format!("--baseline-file ./{name}"));
 
-        assert_eq!(sale(&baseline, &stopped).await, Some(3));
+        assert_eq!(sale(&baseline, &no_shop).await, Some(3));
         assert_eq!(json(out.path(), name)["raw_request_metrics"], figures["raw_request_metrics"]);
         assert_eq!(Shown::read(out.path(), name).result(), ("incomplete", Some(3)));
 
