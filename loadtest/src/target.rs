@@ -1,7 +1,7 @@
 //! The shop that is measured: a running one, or the program `last-ticket` beside this program, started for the measurement.
 //!
 //! A shop that is started here has free ports and its own data. It is killed when its [`Target`] is dropped, and
-//! when this program ends in any way.
+//! when this program ends in any way. After `kill -9`, its temporary folder remains.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

@@ -22,6 +22,17 @@
 //! | basics | `metrics`, `sources`, [`condition`], `failure`, `limits` | samples, files, comparisons, errors, limits |
 //! | | `linking`, `recording` | the formats and the exports of the modules; the requests over time, for a report |
 //! | | `output` | the files of `--out` |
+//!
+//! docs/load-tests.md lists the main differences from k6 1.2.3. These are the small ones:
+//!
+//! * `atob`, `btoa` and `import()` work, and `try` catches a `require` of a missing file.
+//! * A getter that is imported from CommonJS keeps its first value.
+//! * A name that a module of k6 lacks only gets a warning.
+//! * The `max` of a gauge can be negative, as in k6 2.2.
+//! * An option that is `NaN` exits with 104, and a missing local import with 107.
+//! * `--out json` has `null` for infinity. A reader that closes the standard output does not stop the test.
+//! * `--summary-export` is written even if the script cannot start.
+//! * A report groups the requests by their tag `name` or their path. The dashboard counts waiting VUs as users.
 
 mod api;
 mod args;

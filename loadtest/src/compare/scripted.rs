@@ -2,6 +2,8 @@
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
 //! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found.
+//!
+//! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
 
 mod answers;
 mod events;

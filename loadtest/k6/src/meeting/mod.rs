@@ -2,6 +2,9 @@
 //!
 //! `gathering` decides when a group is complete. [`Departure`] then opens its connections and sends it. Connections open only
 //! then, because a server with few threads cannot answer the logins of the last VUs while the first ones occupy it.
+//!
+//! `batch` and `batchPerHost` do not limit a group, but `rps` delays it as a whole. A redirect does not wait again. With
+//! `noConnectionReuse`, the connections open up to 5 ms apart, so that a small server resets none.
 
 mod gathering;
 
