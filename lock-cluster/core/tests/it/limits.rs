@@ -3,7 +3,7 @@
 
 use lock_core::*;
 
-fn session(n: u128) -> SessionId {
+pub(crate) fn session(n: u128) -> SessionId {
     SessionId::new(uuid::Uuid::from_u128(n))
 }
 
@@ -17,12 +17,12 @@ fn apply(state: &mut LockState, command: Command) -> Reply {
     state.apply(ClusterTime::ZERO, command).reply
 }
 
-fn open(state: &mut LockState, n: u128) -> Reply {
+pub(crate) fn open(state: &mut LockState, n: u128) -> Reply {
     let ttl = TtlMs::new(5_000).unwrap();
     apply(state, Command::OpenSession { session_id: session(n), ttl, label: Label::default() })
 }
 
-fn acquire(state: &mut LockState, n: u128, id: u64, names: &[&str], wait: u64) -> Reply {
+pub(crate) fn acquire(state: &mut LockState, n: u128, id: u64, names: &[&str], wait: u64) -> Reply {
     let command = Command::Acquire {
         session_id: session(n),
         acquire_id: AcquireId::new(id),
@@ -134,4 +134,34 @@ fn a_name_has_at_most_4096_waiters() {
     release(&mut state, 1, 0);
     assert_eq!(acquire(&mut state, 1, 1, &["b", "a"], 60_000), QUEUED, "a refused request can be sent again");
     assert_eq!(state.counts().waiters, 4_096);
+}
+
+#[test]
+fn a_request_can_be_abandoned_if_it_has_at_most_8_deliveries() {
+    let (session_id, acquire_id) = (session(1), AcquireId::new(1));
+    for (deliveries, can_be_abandoned) in [(8, true), (9, false)] {
+        let mut state = LockState::new();
+        open(&mut state, 1);
+        let deliveries = (0..deliveries).map(Delivery::new);
+        // A delivery that arrives twice counts once.
+        for delivery in deliveries.clone().chain(deliveries.clone()) {
+            let (names, wait) = (LockNames::parse(&["a"]).unwrap(), WaitMs::ZERO);
+            apply(&mut state, Command::Acquire { session_id, acquire_id, names, wait, delivery });
+        }
+        for delivery in deliveries {
+            assert!(state.lock("a").is_some(), "the client may have got the lock over {delivery:?}");
+            apply(&mut state, Command::Abandon { session_id, acquire_id, delivery });
+        }
+        assert_eq!(state.lock("a").is_none(), can_be_abandoned);
+    }
+}
+
+#[test]
+fn tokens_can_be_raised_to_2_to_the_power_of_62() {
+    let mut state = LockState::new();
+    let floor = FencingToken::new(1 << 62);
+    assert_eq!(apply(&mut state, Command::RaiseTokenFloor { floor }), Reply::TokenFloor { floor });
+    let floor = FencingToken::new(floor.get() + 1);
+    let refused = apply(&mut state, Command::RaiseTokenFloor { floor });
+    assert_eq!(refused, Reply::Refused(Refusal::TokenFloorTooHigh));
 }

@@ -3,10 +3,12 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod damaged;
 mod histories;
 mod limits;
 mod model;
 mod properties;
+mod queries;
 mod reference;
 mod restore;
 mod scale;
