@@ -248,11 +248,4 @@ impl Drop for Pause {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_waiting_request_notices_a_silent_server_within_3_seconds() {
-        assert!(CHECK_EVERY + CALL_MAX < Duration::from_secs(3));
-    }
-}
+mod tests;

@@ -3,6 +3,7 @@
 mod admission;
 mod cluster;
 mod contract;
+mod fence;
 mod local;
 mod servers;
 mod unavailable;

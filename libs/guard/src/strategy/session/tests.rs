@@ -1,0 +1,134 @@
+//! The rules of [`Sessions`], with a server that notes its calls. Tokio's clock is paused.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+
+use super::*;
+
+/// The deadline of a session follows the real clock, and never comes during a test.
+const TTL: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug, Default)]
+struct Noting {
+    opened: AtomicUsize,
+    ended: Mutex<Vec<String>>,
+    /// The locks that each keep-alive has named.
+    kept_alive: Mutex<Vec<Vec<String>>>,
+    repeated_calls: AtomicUsize,
+    has_lost_sessions: AtomicBool,
+    is_lock_taken: AtomicBool,
+    does_unlock_fail: AtomicBool,
+}
+
+impl LockServer for Noting {
+    const STRATEGY: Strategy = Strategy::Etcd;
+    const HAS_QUEUE: bool = true;
+
+    fn ttl(&self) -> Duration {
+        TTL
+    }
+
+    fn repeated_calls(&self) -> usize {
+        self.repeated_calls.load(Relaxed)
+    }
+
+    async fn open(&self) -> Answer<String> {
+        Ok(self.opened.fetch_add(1, Relaxed).to_string())
+    }
+
+    async fn keep_alive(&self, _: &str, held: &[String]) -> Answer<bool> {
+        self.kept_alive.lock().push(held.to_vec());
+        Ok(!self.has_lost_sessions.load(Relaxed))
+    }
+
+    async fn lock(&self, _: &str, _: &[String]) -> Answer<Option<u64>> {
+        if self.is_lock_taken.load(Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        Ok(None)
+    }
+
+    async fn unlock(&self, _: &str, _: &[String]) -> Answer<()> {
+        if self.does_unlock_fail.load(Relaxed) { Err("no answer".to_owned()) } else { Ok(()) }
+    }
+
+    async fn end(&self, session: &str, _: &[String]) -> Answer<()> {
+        self.ended.lock().push(session.to_owned());
+        Ok(())
+    }
+}
+
+async fn lock(sessions: &Arc<Sessions<Noting>>) -> Result<Box<dyn HeldLock>, GuardError> {
+    sessions.lock(&["a".to_owned()], Duration::from_secs(1)).await
+}
+
+/// Lets a little more than one time to live pass, and returns the keep-alives that were sent in it.
+async fn keep_alives_in_one_ttl(server: &Noting) -> Vec<Vec<String>> {
+    sleep(TTL + Duration::from_secs(1)).await;
+    std::mem::take(&mut server.kept_alive.lock())
+}
+
+#[test]
+fn a_waiting_request_notices_a_silent_server_within_3_seconds() {
+    assert!(CHECK_EVERY + CALL_MAX < Duration::from_secs(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_is_kept_alive_until_its_release_except_during_a_pause() {
+    let sessions = Sessions::new(Noting::default());
+    let held = lock(&sessions).await.unwrap();
+    assert_eq!(keep_alives_in_one_ttl(&sessions.server).await, [["a"]; 4]);
+
+    let pause = held.pause_keep_alive();
+    assert_eq!(keep_alives_in_one_ttl(&sessions.server).await.len(), 0);
+    drop(pause);
+    assert_eq!(keep_alives_in_one_ttl(&sessions.server).await, [["a"]; 4]);
+    assert!(!held.is_lost());
+
+    held.release().await;
+    assert_eq!(keep_alives_in_one_ttl(&sessions.server).await.len(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_is_lost_when_the_server_says_that_its_session_has_ended() {
+    let sessions = Sessions::new(Noting::default());
+    let held = lock(&sessions).await.unwrap();
+    sessions.server.has_lost_sessions.store(true, Relaxed);
+    assert_eq!(keep_alives_in_one_ttl(&sessions.server).await.len(), 1);
+    assert!(held.is_lost());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_session_is_used_again_only_while_it_has_half_of_its_time_left() {
+    let sessions = Sessions::new(Noting::default());
+    for _ in 0..2 {
+        lock(&sessions).await.unwrap().release().await;
+    }
+    assert_eq!(sessions.server.opened.load(Relaxed), 1);
+
+    sessions.idle.lock()[0].set_alive_until(Instant::now() + TTL / 3);
+    lock(&sessions).await.unwrap().release().await;
+    assert_eq!(sessions.server.opened.load(Relaxed), 2);
+}
+
+/// A late call of such a session could take or release a lock for the next request that uses it.
+#[tokio::test(start_paused = true)]
+async fn a_session_is_ended_after_a_repeated_call_a_failed_release_or_a_wait_without_a_grant() {
+    let sessions = Sessions::new(Noting::default());
+    let server = &sessions.server;
+
+    let held = lock(&sessions).await.unwrap();
+    server.repeated_calls.fetch_add(1, Relaxed);
+    held.release().await;
+    assert_eq!(*server.ended.lock(), ["0"]);
+
+    server.does_unlock_fail.store(true, Relaxed);
+    lock(&sessions).await.unwrap().release().await;
+    assert_eq!(*server.ended.lock(), ["0", "1"]);
+
+    server.does_unlock_fail.store(false, Relaxed);
+    server.is_lock_taken.store(true, Relaxed);
+    assert_eq!(lock(&sessions).await.map(drop), Err(GuardError::WaitTimeout));
+    // The paused clock moves only when the background tasks have nothing left to do.
+    sleep(CALL_MAX).await;
+    assert_eq!(*server.ended.lock(), ["0", "1", "2"]);
+}
