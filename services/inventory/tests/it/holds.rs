@@ -1,6 +1,6 @@
 //! Placing holds.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -181,4 +181,33 @@ testkit::for_each_engine! {
         assert_eq!(shop.confirm(0, "h1").await.is(200).body["tickets"].as_array().map(Vec::len), Some(1));
         shop.close().await;
     }
+}
+
+/// The page and `loadtest` draw the race from these values.
+#[tokio::test]
+async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took() {
+    let db = testkit::sqlite();
+    let shop = Shop::open(&db, 1).await;
+    shop.event("e", 5).await;
+    let (wish, delay) = (cart("ann", &[("e", 1)]), format!("{SECTION}=delay=20ms"));
+    let headers = [("lock-strategy", "process"), ("fault", &delay)];
+    let sent = Instant::now();
+    let placed = shop.send(0, Method::PUT, "/v1/holds/h1", &headers, Some(&wish)).await.is(201);
+    let request_ms = sent.elapsed().as_secs_f64() * 1000.0;
+    let timings = &placed.body["timings"];
+    assert_eq!(timings["available_read"], 5);
+    let section_ms = timings["section_ms"].as_f64().expect("a number");
+    assert!((20.0..=request_ms).contains(&section_ms), "{timings}");
+
+    // The metrics have the same wait, in seconds.
+    let metrics = shop.client.get(format!("{}/metrics", shop.urls[0])).send().await.expect("an answer");
+    let metrics = metrics.text().await.expect("a text");
+    let line = metrics.lines().find(|line| line.contains("phase=\"waiting\""));
+    let seconds: f64 = line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).expect("a counter");
+    let lock_wait_ms = timings["lock_wait_ms"].as_f64().expect("a number");
+    assert!((lock_wait_ms - seconds * 1000.0).abs() < 1e-6, "{timings}, {seconds} s");
+
+    let atomic = shop.place(0, "h2", &wish, Strategy::Atomic).await.is(201);
+    assert!(atomic.body["timings"]["available_read"].is_null(), "its write does not use the read");
+    shop.close().await;
 }
