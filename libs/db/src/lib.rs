@@ -88,3 +88,5 @@ pub use db::Inner as __Inner;
 pub use pool::{__in_time, __snapshot_in_time};
 #[doc(hidden)]
 pub use tx::Inner as __TxInner;
+#[doc(hidden)]
+pub use work::Runs as __Runs;

@@ -47,12 +47,14 @@ macro_rules! with_reader {
 macro_rules! with_snapshot {
     ($db:expr, $c:ident => $body:expr) => {
         $crate::with_reader!($db, __snapshot_in_time, connection => {
-            let mut snapshot = sqlx::Connection::begin_with(connection, $db.__begin_snapshot()).await?;
-            let $c = &mut *snapshot;
+            // With a `sqlx::Transaction`, each service would compile sqlx's pool and its code that opens connections. None is
+            // needed: after an error, `with_reader!` closes the connection, which ends the transaction.
+            $crate::__Runs::run(connection, $db.__begin_snapshot()).await?;
+            let $c = &mut *connection;
             // Its own block, so that a `return` in `body` also ends the transaction.
             let read: sqlx::Result<_> = async { $body }.await;
             let read = read?;
-            snapshot.commit().await.map(|()| read)
+            $crate::__Runs::run(connection, "commit").await.map(|()| read)
         })
     };
 }
