@@ -25,7 +25,7 @@ use tokio::sync::OnceCell;
 use crate::{blocking_command, eventually, free_ports};
 
 /// Each instance of a service can open 6 connections, and a test can start many instances.
-const CONNECTIONS_MAX: u32 = 640;
+const CONNECTIONS_MAX: u32 = 400;
 const START_WITHIN: Duration = Duration::from_secs(60);
 
 /// The databases of one test. Their names start with `name`.
