@@ -119,8 +119,8 @@ impl Update {
             Claim::Keep(driving) => (Some(driving.claimed_by.clone()), at + driving.claim_ttl),
         };
 
-        // 4. Giving up is no progress. Otherwise a purchase that fails again and again would never
-        //    look old to the audit and the metrics.
+        // 4. Giving up does not count as progress. Otherwise a purchase that fails again and again
+        //    would never look old to the audit and the metrics.
         let has_progressed = matches!(claim, Claim::Keep(_)) || saga.is_over();
 
         Self {
