@@ -77,7 +77,7 @@ async fn fail_each_in_turn(dbs: Vec<TestDb>, is_wanted: fn(&Case) -> bool) {
         failed.iter().flat_map(|(_, points)| points).count()
     );
     let usual = [
-        "write checkout save",
+        "write checkout update_all",
         "write billing update",
         "write inventory confirm",
         "write billing copy_refunds",
