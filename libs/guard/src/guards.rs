@@ -24,8 +24,8 @@ use crate::entry::Held;
 use crate::passing::Turns;
 use crate::queue::{Mutexes, Queues};
 use crate::strategy::raft::Cluster;
-use crate::strategy::raft_global;
-use crate::strategy::transaction::SectionTransaction;
+use crate::strategy::transaction::{Opening, SectionTransaction};
+use crate::strategy::{advisory, isolation, raft_global, row};
 use crate::wait_times::WaitTimes;
 use crate::{Entry, GuardError, WriteRule};
 
@@ -165,13 +165,24 @@ impl Guards {
             Lock::Redis => lock_at(&self.redis, Server::Redis, names, wait).await,
             Lock::Etcd => lock_at(&self.etcd, Server::Etcd, names, wait).await,
             Lock::Consul => lock_at(&self.consul, Server::Consul, names, wait).await,
-            Lock::Row | Lock::Advisory | Lock::Transaction(_) => {
-                let (db, queues) = (self.db.as_ref(), &self.db_queues);
-                // Boxed: this future is large, and would be copied with each request of every strategy.
-                let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, names, wait));
-                Ok(Held::Transaction(Box::new(begin.await?)))
-            }
+            Lock::Row => self.begin(strategy, Opening::with_locks(row::lock), names, wait).await,
+            Lock::Advisory => self.begin(strategy, Opening::with_locks(advisory::lock), names, wait).await,
+            Lock::Transaction(level) => self.begin(strategy, isolation::opening(level), names, wait).await,
         }
+    }
+
+    /// Begins the transaction of PostgreSQL in which the section reads and writes.
+    async fn begin(
+        &self,
+        strategy: Strategy,
+        opening: Opening,
+        names: &[String],
+        wait: Duration,
+    ) -> Result<Held, GuardError> {
+        let (db, queues) = (self.db.as_ref(), &self.db_queues);
+        // Boxed: this future is large, and would be copied with each request of every strategy.
+        let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, opening, names, wait));
+        Ok(Held::Transaction(Box::new(begin.await?)))
     }
 }
 

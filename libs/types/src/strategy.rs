@@ -153,7 +153,11 @@ impl Strategy {
 
     /// Whether a request waits for a lock before it reads the stock.
     pub fn takes_lock(self) -> bool {
-        !matches!(self.properties().lock, Lock::NoLock | Lock::Transaction(_))
+        match self.properties().lock {
+            Lock::NoLock | Lock::Transaction(_) => false,
+            Lock::Mutex | Lock::Cluster(_) | Lock::Redis | Lock::Etcd | Lock::Consul => true,
+            Lock::Row | Lock::Advisory => true,
+        }
     }
 
     /// Whether a request takes no lock, and reads again if another one has written since its read.

@@ -16,13 +16,11 @@
 //!
 //! **Source.** [PostgreSQL: Transaction Isolation](https://www.postgresql.org/docs/current/transaction-iso.html)
 
-use ticketing_types::Strategy;
-use ticketing_types::strategy::{Isolation, Lock};
+use ticketing_types::strategy::Isolation;
 
-/// Returns the isolation level of a strategy's transaction. One that begins with a lock has the default level.
-pub(crate) fn level(strategy: Strategy) -> &'static str {
-    match strategy.properties().lock {
-        Lock::Transaction(level) => level.sql(),
-        _ => Isolation::ReadCommitted.sql(),
-    }
+use super::transaction::Opening;
+
+/// Begins a transaction with this level, and with no lock.
+pub(crate) fn opening(level: Isolation) -> Opening {
+    Opening { level, lock: None }
 }

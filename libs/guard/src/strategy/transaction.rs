@@ -13,10 +13,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use service_db::{Db, Engine, Tx};
 use ticketing_types::Strategy;
-use ticketing_types::strategy::Lock;
+use ticketing_types::strategy::Isolation;
 use tokio::time::{Instant, timeout_at};
 
-use super::{advisory, isolation, row};
 use crate::GuardError;
 use crate::queue::{Front, Queues};
 
@@ -26,10 +25,26 @@ const LOCK_NOT_AVAILABLE: &str = "55P03";
 /// How long after the wait the server may take to answer. Without a limit, a host that has vanished would never end it.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
+/// How a transaction begins.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Opening {
+    pub(crate) level: Isolation,
+    /// Returns the statement that locks a name. `None` if the transaction takes no lock before it reads.
+    pub(crate) lock: Option<fn(&str) -> String>,
+}
+
+impl Opening {
+    /// Begins with a lock for each name, and has the default level.
+    pub(crate) fn with_locks(lock: fn(&str) -> String) -> Self {
+        Self { level: Isolation::ReadCommitted, lock: Some(lock) }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct SectionTransaction {
     db: Db,
     strategy: Strategy,
+    opening: Opening,
     /// What runs right after `begin`, such as the statements that take the locks.
     first_statements: String,
     wait: Duration,
@@ -46,19 +61,19 @@ impl SectionTransaction {
         db: Option<&Db>,
         queues: &Arc<Queues<()>>,
         strategy: Strategy,
+        opening: Opening,
         names: &[String],
         wait: Duration,
     ) -> Result<Self, GuardError> {
         let db = db.filter(|db| db.engine() == Engine::Postgres).ok_or_else(needs_postgres)?.clone();
         let deadline = Instant::now() + wait;
         let (first_statements, front) = (String::new(), Mutex::default());
-        let mut this = Self { db, strategy, first_statements, wait, deadline, open: None, front };
+        let mut this = Self { db, strategy, opening, first_statements, wait, deadline, open: None, front };
         // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
-        if strategy.takes_lock() {
+        if let Some(lock) = opening.lock {
             let mut names: Vec<_> = names.iter().map(String::as_str).collect();
             names.sort_unstable();
             names.dedup();
-            let lock = if strategy.properties().lock == Lock::Row { row::lock } else { advisory::lock };
             this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
             // The statements are equal for requests that want the same locks, so they name the queue.
             let front = timeout_at(deadline, queues.front(&this.first_statements)).await;
@@ -77,7 +92,7 @@ impl SectionTransaction {
     /// Gives the next transaction new time to begin, and lets it stay open while a presenter explains its read. One with
     /// locks keeps its limits, because others wait for it.
     pub(crate) fn after_breakpoint(&mut self) {
-        if !self.strategy.takes_lock() {
+        if self.opening.lock.is_none() {
             self.deadline = Instant::now() + self.wait;
             self.first_statements = "set local idle_in_transaction_session_timeout = '1h'".to_owned();
         }
@@ -102,7 +117,7 @@ impl SectionTransaction {
         loop {
             // 0 would mean to wait for ever.
             let wait_ms = self.deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-            let (level, first) = (isolation::level(self.strategy), &self.first_statements);
+            let (level, first) = (self.opening.level.sql(), &self.first_statements);
             let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
             match self.db.begin_with(&begin).await {
                 // Requests that wait for other locks can occupy the connections, so this is part of the wait.
