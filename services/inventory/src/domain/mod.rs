@@ -15,10 +15,10 @@
 pub(crate) mod cart;
 pub(crate) mod error;
 pub(crate) mod holds;
+pub(crate) mod last_ticket_race;
 mod read;
 pub(crate) mod request;
 pub(crate) mod retry;
-pub(crate) mod seat_race;
 mod stepping;
 pub(crate) mod waiters;
 pub(crate) mod waiting;

@@ -1,4 +1,4 @@
-//! Reads the stock of a cart's events: step 2 of the critical section (`seat_race.rs`).
+//! Reads the stock of a cart's events: step 2 of the critical section (`last_ticket_race.rs`).
 //!
 //! Each read also finds out whether the id of the hold is in use. Suppose that a request got the last
 //! seat, and its answer was lost. Its retry must get that hold, and not the answer "sold out".

@@ -1,4 +1,4 @@
-//! Waits for the locks of a cart's events: step 1 of the critical section (`seat_race.rs`).
+//! Waits for the locks of a cart's events: step 1 of the critical section (`last_ticket_race.rs`).
 //!
 //! If 1,000 buyers want 100 seats, 900 of them will be refused. A refusal writes nothing, so it needs
 //! no lock. A request therefore looks at the stock before it joins the queue of a lock, and it leaves
