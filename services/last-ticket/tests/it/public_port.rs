@@ -10,6 +10,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use service_kit::args::defaults;
 use service_kit::{LockArgs, PresenterArgs, Running, Secret};
+use testkit::{eventually, wait_ready};
 use ticketing_types::{EventId, Strategy};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -150,7 +151,10 @@ impl PublicPort {
         };
         let shutdown = CancellationToken::new();
         let door = boxoffice::start(config, shutdown.clone()).await.unwrap();
-        Self { door, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() }
+        let public = Self { door, shutdown, http: reqwest::Client::builder().no_proxy().build().unwrap() };
+        // A front door listens before it has checked the instances and found the leader of the lock cluster.
+        wait_ready(WITHIN, &public.url()).await;
+        public
     }
 
     fn url(&self) -> String {
@@ -170,19 +174,23 @@ impl PublicPort {
         (answer.status().as_u16(), by.to_owned())
     }
 
+    /// Asks until an answer shows who may call. An error of the front door, such as "not ready", does not show it.
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path: String = path
             .split('/')
             .map(|part| if part.starts_with('{') { "x" } else { part })
             .collect::<Vec<_>>()
             .join("/");
-        let (status, by) = self.ask(method, &path, "a-guess").await;
-        match status {
-            401 => Presenter,
-            200 => Anyone,
-            _ if by.starts_with(service) => Anyone,
-            _ => Nobody,
-        }
+        eventually(WITHIN, &format!("an answer that shows who may {method} {path}"), async || {
+            match self.ask(method, &path, "a-guess").await {
+                (401, _) => Some(Presenter),
+                (200, _) => Some(Anyone),
+                (_, by) if by.starts_with(service) => Some(Anyone),
+                (404 | 405, _) => Some(Nobody),
+                _ => None,
+            }
+        })
+        .await
     }
 }
 
