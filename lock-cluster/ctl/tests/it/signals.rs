@@ -19,13 +19,15 @@ async fn a_signal_to_lockctl_reaches_the_command_and_the_lock_is_given_back() {
     let signals = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"].map(async |signal| {
         let shell = Shell::start().await;
         let script = format!("trap 'exit 3' {signal}; exec 3<&0; echo held; cat <&3 & wait");
-        let args = ["lock", "gate", "--", "sh", "-c", &script];
+        let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "sh", "-c", &script];
         let (mut holder, _input) = held(shell.command_by(HEARING, &args)).await;
         testkit::signal(holder.id().expect("it runs"), signal);
         let status = tokio::time::timeout(SOON, holder.wait()).await;
         let status = status.expect("it ends in time").expect("it ends");
         assert_eq!(status.code(), Some(3), "SIG{signal}");
-        assert_eq!(shell.json(&["list"]).await["locks"], serde_json::json!([]));
+        // `lockctl` does not wait long for a slow node. The session would outlast this wait.
+        let is_free = async || (shell.json(&["list"]).await["locks"] == serde_json::json!([])).then_some(());
+        eventually(SOON, &format!("no lock after SIG{signal}"), is_free).await;
     });
     futures::future::join_all(signals).await;
 }
@@ -36,12 +38,13 @@ async fn a_signal_to_one_that_waits_ends_it_and_its_place_in_line() {
     let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
     let waiters = async || shell.json(&["show", "gate"]).await["waiters_total"].as_u64();
     for (signal, code) in [("HUP", 129), ("INT", 130), ("TERM", 143)] {
-        let mut waiter = shell.command_by(HEARING, &["lock", "gate", "--", "true"]).spawn().expect("it runs");
+        let args = ["lock", "gate", "--ttl", TTL_LONG, "--", "true"];
+        let mut waiter = shell.command_by(HEARING, &args).spawn().expect("it runs");
         eventually(SOON, "a waiter", async || (waiters().await == Some(1)).then_some(())).await;
         testkit::signal(waiter.id().expect("it runs"), signal);
         let status = tokio::time::timeout(SOON, waiter.wait()).await;
         assert_eq!(status.expect("in time").expect("it ends").code(), Some(code));
-        assert_eq!(waiters().await, Some(0));
+        eventually(SOON, "no waiter", async || (waiters().await == Some(0)).then_some(())).await;
     }
     drop(input);
     assert!(holder.wait().await.expect("it ends").code().is_some());

@@ -134,7 +134,8 @@ async fn renewing_claims_does_not_wait_for_a_purchase_that_is_being_saved() {
     for key in ["1", "2"] {
         assert!(store.insert(&purchase("ann", key, Strategy::Raft)).await.unwrap());
     }
-    let lock = "begin; select 1 from purchase where idempotency_key = '1' for update";
+    let lock = "begin; set local idle_in_transaction_session_timeout = 0; \
+        select 1 from purchase where idempotency_key = '1' for update";
     let saving = store.db.begin_with(lock).await.unwrap();
     assert_eq!(store.renew().await.unwrap(), 1);
     drop(saving);

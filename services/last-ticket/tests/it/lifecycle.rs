@@ -38,10 +38,10 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     let door = Door::at(&ports);
     let mut program = program::start(dir.path(), &ports).await;
     // Higher than any token of the next cluster.
-    let leader = usize::try_from(door.lock_leader().await).unwrap() - 1;
+    let floor = json!({ "ttl_ms": 5000, "token_floor": 1_000_000 });
     let session = format!("/v1/sessions/{}", uuid::Uuid::new_v4());
-    let open = door.request_on(ports.lock_clients[leader], Method::PUT, &session);
-    send(open.json(&json!({ "ttl_ms": 5000, "token_floor": 1_000_000 }))).await.is(201);
+    let opened = door.ask_lock_leader(Method::PUT, &session, |request| request.json(&floor)).await;
+    assert!(opened.is_success(), "{opened:?}");
     let event = door.event("kept", 10).await;
     send(door.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(WITHIN).await.success());

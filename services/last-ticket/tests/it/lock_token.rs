@@ -46,13 +46,20 @@ async fn the_shop_sells_over_a_cluster_that_wants_a_token_and_lends_it_to_nobody
 
     // A node answers only requests with the token.
     let session = format!("/v1/sessions/{}", Uuid::new_v4());
-    let open = door.request_on_lock_leader(Method::PUT, &session).await.json(&json!({ "ttl_ms": 5000 }));
-    let look = door.request_on_lock_leader(Method::GET, "/v1/locks").await;
-    for (request, status) in [(open, 201), (look, 200)] {
-        let again = || request.try_clone().expect("a body in memory");
-        send(again()).await.problem(401, "unauthorized");
-        send(again().bearer_auth("a-guess")).await.problem(401, "unauthorized");
-        send(again().bearer_auth(TOKEN)).await.is(status);
+    for (method, path, body) in
+        [(Method::PUT, session.as_str(), Some(json!({ "ttl_ms": 5000 }))), (Method::GET, "/v1/locks", None)]
+    {
+        let ask = async |token: Option<&str>| {
+            let complete = |request| {
+                let request = body.iter().fold(request, RequestBuilder::json);
+                token.into_iter().fold(request, RequestBuilder::bearer_auth)
+            };
+            door.ask_lock_leader(method.clone(), path, complete).await
+        };
+        ask(None).await.problem(401, "unauthorized");
+        ask(Some("a-guess")).await.problem(401, "unauthorized");
+        let allowed = ask(Some(TOKEN)).await;
+        assert!(allowed.is_success(), "{allowed:?}");
     }
 
     let topology = testkit::eventually(SOON, "a topology with the leader", async || {

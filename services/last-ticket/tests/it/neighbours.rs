@@ -86,10 +86,10 @@ async fn the_votes_of_one_client_neither_close_the_vote_nor_replace_those_of_oth
     shop.stop().await;
 }
 
-async fn waiters(door: &Door) -> usize {
-    let locks = door.get("/v1/locks").await.body;
-    let locks = locks.as_array().or(locks["locks"].as_array()).unwrap();
-    locks.iter().filter_map(|lock| lock["waiters"].as_array()).map(Vec::len).sum()
+/// Returns `None` while the lock cluster has no leader.
+async fn waiters(door: &Door) -> Option<usize> {
+    let list = door.get("/v1/locks").await.body;
+    Some(list["locks"].as_array()?.iter().filter_map(|lock| lock["waiters"].as_array()).map(Vec::len).sum())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,12 +113,12 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
         let grant = client.acquire(&[lock.to_owned()], WITHIN).await.unwrap();
         let request = tokio::spawn(try_send(request));
         eventually(WITHIN, &format!("a waiter for {lock}"), async || {
-            (waiters(door).await == 1).then_some(())
+            (waiters(door).await? == 1).then_some(())
         })
         .await;
         request.abort();
         eventually(WITHIN, &format!("no waiter for {lock}"), async || {
-            (waiters(door).await == 0).then_some(())
+            (waiters(door).await? == 0).then_some(())
         })
         .await;
         grant.release().await.unwrap();

@@ -17,7 +17,8 @@ const PAUSED: Name = ("inventory", 2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_is_refused_by_its_stale_token_and_without_fencing_it_sells_the_seat_again() {
-    let programs = Programs::start(Wiring::Own).await;
+    // On a busy machine, a shorter session could end before the pause.
+    let programs = Programs::start_with(Wiring::Own, None, &[("SESSION_TTL_MS", "4000")]).await;
     let door = programs.door.clone();
 
     // Inventory itself reports the stale token.
@@ -57,8 +58,8 @@ async fn across_a_pause(
     let stop = Breakpoint::at(&[on(door.ports().inventory[1])], "inventory.critical-section").await;
     let early = tokio::spawn(send(stop.holds(early).header("lock-strategy", strategy.name())));
     stop.reached_by(1).await;
-    let lock = door.request_on_lock_leader(Method::GET, &format!("/v1/locks/event/{event}")).await;
-    let lock = send(lock).await.is(200);
+    let lock = format!("/v1/locks/event/{event}");
+    let lock = door.ask_lock_leader(Method::GET, &lock, |request| request).await.is(200);
     assert_eq!(lock.body["holder"]["label"], "inventory-2", "{}", lock.body);
     paused.pause().await;
 

@@ -287,12 +287,14 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     let (session, purchase) = (Uuid::new_v4().to_string(), "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968");
     // The id of an event is public, also if it is a UUID.
     let event = format!("event/{}", EventId::random());
-    let open = door.request_on_lock_leader(Method::PUT, &format!("/v1/sessions/{session}")).await;
-    send(open.json(&json!({ "ttl_ms": 60_000, "label": "a-holder" }))).await.is(201);
-    let acquire =
-        door.request_on_lock_leader(Method::POST, &format!("/v1/sessions/{session}/acquisitions")).await;
-    let names = json!([event, format!("payment/{purchase}")]);
-    send(acquire.json(&json!({ "acquire_id": 1, "names": names, "wait_ms": 0 }))).await.is(201);
+    let (path, names) = (format!("/v1/sessions/{session}"), json!([event, format!("payment/{purchase}")]));
+    for (method, path, body) in [
+        (Method::PUT, path.clone(), json!({ "ttl_ms": 60_000, "label": "a-holder" })),
+        (Method::POST, path + "/acquisitions", json!({ "acquire_id": 1, "names": names, "wait_ms": 0 })),
+    ] {
+        let done = door.ask_lock_leader(method, &path, |request| request.json(&body)).await;
+        assert!(done.is_success(), "{done:?}");
+    }
 
     let get = |path: &str| send(public.http.get(format!("{}{path}", public.url())));
     for (path, shown) in [
@@ -302,7 +304,9 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         ("/v1/locks?prefix=payment/&limit=1", "payment/…4a5968"),
         (format!("/v1/locks/{event}").as_str(), "a-holder"),
     ] {
-        let text = get(path).await.is(200).body.to_string();
+        // The front door says 503 during an election.
+        let read = async || Some(get(path).await).filter(|reply| reply.status != 503);
+        let text = eventually(WITHIN, path, read).await.is(200).body.to_string();
         assert!(
             text.contains(shown) && !text.contains(purchase) && !text.contains(&session),
             "{path}: {text}"

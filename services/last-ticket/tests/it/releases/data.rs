@@ -38,7 +38,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let door = Door::at(&config.ports);
     let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
 
-    let cluster = send(door.request_on_lock_leader(Method::GET, "/v1/cluster").await).await.body;
+    let cluster = door.ask_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
     let purchases = recorded(dir);
     assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");

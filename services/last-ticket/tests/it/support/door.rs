@@ -191,10 +191,20 @@ impl Door {
         }
     }
 
-    /// A request to the leader of the lock cluster.
-    pub(crate) async fn request_on_lock_leader(&self, method: Method, path: &str) -> RequestBuilder {
-        let leader = self.lock_leader().await as usize;
-        self.request_on(self.ports.lock_clients[leader - 1], method, path)
+    /// Sends a request to the leader of the lock cluster, and again if an election was in the way.
+    /// `complete` adds a body or headers.
+    pub(crate) async fn ask_lock_leader(
+        &self,
+        method: Method,
+        path: &str,
+        complete: impl Fn(RequestBuilder) -> RequestBuilder,
+    ) -> Reply {
+        eventually(WITHIN, &format!("the lock cluster's leader to answer {method} {path}"), async || {
+            let port = self.ports.lock_clients[self.lock_leader().await as usize - 1];
+            let reply = send(complete(self.request_on(port, method.clone(), path))).await;
+            (!matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown")).then_some(reply)
+        })
+        .await
     }
 
     /// Waits for a leader of the lock cluster, and returns its id.
