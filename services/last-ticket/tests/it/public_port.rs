@@ -174,14 +174,14 @@ impl PublicPort {
         (answer.status().as_u16(), by.to_owned())
     }
 
-    /// Asks until an answer shows who may call. An error of the front door, such as "not ready", does not show it.
+    /// Asks until an answer shows the callers of a route. An error of the front door, such as "not ready", does not.
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
         let path: String = path
             .split('/')
             .map(|part| if part.starts_with('{') { "x" } else { part })
             .collect::<Vec<_>>()
             .join("/");
-        eventually(WITHIN, &format!("an answer that shows who may {method} {path}"), async || {
+        eventually(WITHIN, &format!("the callers of {method} {path} to be known"), async || {
             match self.ask(method, &path, "a-guess").await {
                 (401, _) => Some(Presenter),
                 (200, _) => Some(Anyone),
