@@ -101,15 +101,22 @@ pub(crate) const HELP: Help = Help {
         ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
             "The load",
-            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm",
+            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --rps --min-iteration-duration",
         ),
         ("Protections", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
-        ("The script", "--init --script --env --config --include-system-env-vars"),
+        ("The script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),
+        (
+            "The requests",
+            "--user-agent --max-redirects --batch --batch-per-host --throw --discard-response-bodies --no-connection-reuse --no-vu-connection-reuse",
+        ),
         (
             "Results",
-            "--details --out --max-p99-ms --report-file --dashboard --dashboard-port --tag --quiet --no-thresholds",
+            "--details --out --max-p99-ms --report-file --dashboard --dashboard-port --tag --system-tags --quiet --no-thresholds",
         ),
-        ("The summary", "--summary-mode --summary-export --summary-trend-stats --no-summary"),
+        (
+            "The summary",
+            "--summary-mode --summary-export --summary-trend-stats --summary-time-unit --no-summary",
+        ),
         (
             "The shop",
             "--target --presenter-token-file --database-url --redis-url --etcd-urls --consul-url --lock-pass-on-ms",
@@ -147,8 +154,7 @@ const GOOSE_TEXTS: [(&str, &str); 12] = [
 /// Replaces clap's advice for an unknown flag of `run`, which is to pass it as the name of the script.
 pub(crate) fn explain_flag_of_k6(error: &mut clap::Error) {
     if error.kind() == ErrorKind::UnknownArgument {
-        let advice = "not all flags of k6 are supported. If it stands for an option, such as --no-setup, set that in the \
-                      script or with its variable, such as K6_NO_SETUP=true";
+        let advice = "not all flags of k6 are supported. `loadtest run --help` lists those that are";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
 }

@@ -1,17 +1,26 @@
 //! The flags of a test. They have the names of k6's flags.
 
+mod option_flags;
+mod switch;
+
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgAction;
-use clap::builder::{BoolishValueParser, FalseyValueParser, OsStringValueParser, TypedValueParser as _};
+use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser as _};
 
+use self::option_flags::OptionFlags;
 use crate::field::parse_duration;
 
 /// A script, and the flags that replace its options.
 #[derive(Debug, Clone, clap::Parser)]
-#[command(args_override_self = true)]
+#[command(args_override_self = true, mut_args = switch::with_optional_value)]
 pub struct RunArgs {
+    // This field comes first, because clap forgets the source of a value when it reads the value.
+    #[command(flatten)]
+    pub(crate) options: OptionFlags,
+
     /// The k6 script, or - for the standard input
     pub script: PathBuf,
 
@@ -68,7 +77,7 @@ pub struct RunArgs {
     pub records: bool,
 
     /// Show the test on goose's live dashboard, a page on 127.0.0.1
-    #[arg(long, env = "LOADTEST_DASHBOARD", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "LOADTEST_DASHBOARD")]
     pub dashboard: bool,
 
     /// The port of that page
@@ -76,15 +85,15 @@ pub struct RunArgs {
     pub dashboard_port: u16,
 
     /// Show no description of the test and no progress
-    #[arg(short, long, env = "LOADTEST_QUIET", value_parser = FalseyValueParser::new())]
+    #[arg(short, long, env = "LOADTEST_QUIET")]
     pub quiet: bool,
 
     /// Ignore the thresholds
-    #[arg(long, env = "K6_NO_THRESHOLDS", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "K6_NO_THRESHOLDS")]
     pub no_thresholds: bool,
 
     /// Print and write no summary, and do not call handleSummary
-    #[arg(long, env = "K6_NO_SUMMARY", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "K6_NO_SUMMARY")]
     pub no_summary: bool,
 
     /// With false, __ENV has only the variables of --env
@@ -93,7 +102,7 @@ pub struct RunArgs {
     pub include_system_env_vars: bool,
 
     /// Accept any certificate of a server
-    #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "LOADTEST_INSECURE_SKIP_TLS_VERIFY")]
     pub insecure_skip_tls_verify: bool,
 
     /// Stop the test if a VU computes for this long without a request or a sleep
@@ -109,11 +118,11 @@ pub struct RunArgs {
     pub memory_limit_mib: u32,
 
     /// For command lines of k6: the output never has colors
-    #[arg(long, env = "K6_NO_COLOR", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "K6_NO_COLOR")]
     no_color: bool,
 
     /// For command lines of k6: no usage report is ever sent
-    #[arg(long, env = "K6_NO_USAGE_REPORT", value_parser = FalseyValueParser::new())]
+    #[arg(long, env = "K6_NO_USAGE_REPORT")]
     no_usage_report: bool,
 }
 
@@ -141,17 +150,41 @@ impl RunArgs {
     /// Returns the values of `--out`. As in k6, the variable can have several, with commas between them.
     pub(crate) fn outputs(&self) -> Vec<String> {
         match (&self.out[..], std::env::var("K6_OUT")) {
-            ([only], Ok(variable)) if *only == variable => {
-                only.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
-            }
+            ([only], Ok(variable)) if *only == variable => split_outputs(only),
             (outputs, _) => outputs.iter().filter(|it| !it.is_empty()).cloned().collect(),
         }
+    }
+
+    /// Uses `-e K6_OUT=…` as the outputs. As in k6, it replaces the variable, but not `--out`.
+    pub(crate) fn take_outputs_from_env_flag(&mut self) {
+        let variable = std::env::var("K6_OUT").ok();
+        let has_flag = !self.out.is_empty() && self.out != Vec::from_iter(variable);
+        if let Some(outputs) = self.variables().get("K6_OUT").filter(|_| !has_flag) {
+            self.out = split_outputs(outputs);
+        }
+    }
+
+    /// Returns the variables that set options and outputs. k6 adds those of `-e` only if the script also gets the
+    /// environment.
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
+        let mut variables = BTreeMap::new();
+        for (name, text) in std::env::vars_os() {
+            variables.insert(name.to_string_lossy().into_owned(), text.to_string_lossy().into_owned());
+        }
+        if self.include_system_env_vars {
+            variables.extend(pairs(&self.env));
+        }
+        variables
     }
 
     /// Whether goose must count the requests, too. That takes processor time.
     pub(crate) fn needs_metrics_of_goose(&self) -> bool {
         self.dashboard || !self.report_file.is_empty()
     }
+}
+
+fn split_outputs(variable: &str) -> Vec<String> {
+    variable.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
 }
 
 /// Splits each `NAME=VALUE`. A name alone has an empty value.

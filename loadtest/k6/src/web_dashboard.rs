@@ -31,13 +31,12 @@ impl WebDashboard {
     pub fn take(args: &mut RunArgs) -> Self {
         // Each setting by its name in lower case, with the name that the user has written.
         let mut settings = BTreeMap::new();
-        for (name, value) in
-            std::env::vars_os().filter_map(|it| it.0.into_string().ok().zip(it.1.into_string().ok()))
-        {
+        for (name, value) in args.variables() {
             if let Some(key) = name.strip_prefix(VARIABLE).filter(|_| !value.is_empty()) {
                 settings.insert(key.trim_start_matches('_').to_lowercase(), (name.clone(), value));
             }
         }
+        args.take_outputs_from_env_flag();
         args.out = args.outputs();
         for output in args.out.extract_if(.., |output| output.split('=').next() == Some(DASHBOARD)) {
             settings.insert(String::new(), (DASHBOARD.to_owned(), "true".to_owned()));

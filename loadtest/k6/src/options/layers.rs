@@ -54,7 +54,7 @@ fn is_set(name: &str, value: &Value) -> bool {
 
 fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
     let text = |name, text: &str| (name, from_text(name, text));
-    vec![
+    let mut flags = vec![
         ("vus", args.vus.into()),
         ("iterations", args.iterations.into()),
         ("duration", args.duration.map(|time| format!("{}s", time.as_secs_f64())).into()),
@@ -63,5 +63,7 @@ fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
         ("out", Some(args.outputs()).filter(|outputs| !outputs.is_empty()).into()),
         ("tags", Value::from_iter(args::pairs(&args.tag))),
         ("insecureSkipTLSVerify", args.insecure_skip_tls_verify.then_some(true).into()),
-    ]
+    ];
+    flags.extend(args.options.0.iter().map(|(name, value)| text(name, value)));
+    flags
 }

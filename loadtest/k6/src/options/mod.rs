@@ -113,7 +113,7 @@ impl Options {
             teardown: timeout_of("teardown")?,
             handle_summary: exports("handleSummary").then_some(summary_timeout),
             thresholds: threshold::read_all(&mut root, args, &system_tags, metrics)?,
-            outputs: outputs(&mut root, &system_tags)?,
+            outputs: outputs(&mut root, args, &system_tags)?,
             system_tags,
             tags: root.take("tags", Field::pairs)?.unwrap_or_default(),
             min_iteration_duration: root.take("minIterationDuration", Field::duration)?.unwrap_or_default(),
@@ -161,7 +161,7 @@ impl HttpOptions {
     }
 }
 
-fn outputs(root: &mut Field, system_tags: &[String]) -> Result<Vec<Spec>, Failure> {
+fn outputs(root: &mut Field, args: &RunArgs, system_tags: &[String]) -> Result<Vec<Spec>, Failure> {
     let Some(out) = root.take("out", Ok)? else { return Ok(Vec::new()) };
     let is_in_script =
         root.origins.iter().any(|(name, it)| name == out.name() && matches!(it, Origin::Script));
@@ -177,7 +177,7 @@ fn outputs(root: &mut Field, system_tags: &[String]) -> Result<Vec<Spec>, Failur
     let specs = out
         .items()?
         .into_iter()
-        .map(|text| Spec::parse(&text.text()?).map_err(|why| Exit::Other.because(why)));
+        .map(|text| Spec::parse(&text.text()?, args).map_err(|why| Exit::Other.because(why)));
     specs.collect()
 }
 

@@ -29,26 +29,21 @@ pub(super) fn read<'a>(
         .map(|name| (variable_of(name), name))
         .collect();
     let command = RunArgs::command();
-    let sets_flag = |name: &str| {
-        command.get_arguments().any(|flag| flag.get_env().is_some_and(|own| own == name))
-            || OF_OUTPUTS.iter().any(|start| name.starts_with(start))
-    };
+    let is_of_flag =
+        |name: &str| command.get_arguments().any(|flag| flag.get_env().is_some_and(|own| own == name));
+    let is_of_output =
+        |name: &str| name == "K6_OUT" || OF_OUTPUTS.iter().any(|start| name.starts_with(start));
 
-    let mut variables = BTreeMap::new();
-    for (name, text) in std::env::vars_os() {
-        variables.insert(name.to_string_lossy().into_owned(), text.to_string_lossy().into_owned());
-    }
-    for (name, text) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
+    for (name, _) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
         // k6 has read its flags before, and passes `-e` on to the options only together with the environment.
-        if sets_flag(&name) || !args.include_system_env_vars {
+        if (is_of_flag(&name) && !is_of_output(&name)) || !args.include_system_env_vars {
             warn(format!("-e {name} only reaches the script: set this variable in the environment"));
-        } else {
-            variables.insert(name, text);
         }
     }
 
     let mut layer = Vec::new();
-    for (name, text) in variables.iter().filter(|(name, _)| name.starts_with("K6_") && !sets_flag(name)) {
+    let is_of_option = |name: &str| name.starts_with("K6_") && !is_of_flag(name) && !is_of_output(name);
+    for (name, text) in args.variables().iter().filter(|(name, _)| is_of_option(name)) {
         let wrong = |why: &str| Exit::Options.because(format!("{name}: {why}"));
         let is_meant = |known: &String| known.replace('_', "").eq_ignore_ascii_case(&name.replace('_', ""));
         let (option, value) = match options.iter().find(|(known, _)| is_meant(known)) {

@@ -1,6 +1,7 @@
 //! [`Spec`]: one value of `--out`, such as `json=results.json` or `csv=fileName=results.csv,timeFormat=rfc3339`.
 
 use super::csv::TimeFormat;
+use crate::args::RunArgs;
 use crate::field::parse_duration;
 
 /// The kind of output that stands for the dashboard, and not for a file of samples.
@@ -14,11 +15,11 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, args: &RunArgs) -> Result<Self, String> {
         match text.split_once('=').unwrap_or((text, "")) {
             ("json", "") => Ok(Self { path: "-".to_owned(), csv_time: None }),
             ("json", path) => Ok(Self { path: path.to_owned(), csv_time: None }),
-            ("csv", settings) => Self::of_csv(settings),
+            ("csv", settings) => Self::of_csv(settings, args),
             (DASHBOARD, _) => Err(format!("only --out and K6_OUT can name the output {DASHBOARD}")),
             // The text may have a password.
             _ => Err(format!(
@@ -27,9 +28,9 @@ impl Spec {
         }
     }
 
-    fn of_csv(text: &str) -> Result<Self, String> {
+    fn of_csv(text: &str, args: &RunArgs) -> Result<Self, String> {
         let variables = [("fileName", "K6_CSV_FILENAME"), ("timeFormat", "K6_CSV_TIME_FORMAT")];
-        let variables = variables.map(|(key, name)| (key, std::env::var(name).unwrap_or_default()));
+        let variables = variables.map(|(key, name)| (key, args.variables().remove(name).unwrap_or_default()));
         let mut settings: Vec<_> = variables.iter().map(|(key, value)| (*key, value.as_str())).collect();
         if text.contains('=') {
             settings.extend(text.split(',').map(|setting| setting.split_once('=').unwrap_or((setting, "?"))));

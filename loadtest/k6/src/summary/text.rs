@@ -42,7 +42,7 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
     }
     let has_verdict = |name: &str| verdicts.iter().any(|verdict| base(&verdict.series) == name);
     for title in ["CUSTOM", "HTTP", "EXECUTION", "NETWORK"] {
-        let lines = metrics(data, "  ", |name| {
+        let lines = metrics(data, "  ", Marks::Hidden, |name| {
             section(name) == title && (is_full || !DETAILS.contains(&name) || has_verdict(name))
         });
         if !lines.is_empty() {
@@ -55,7 +55,11 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
 /// Returns all checks and all metrics, for `textSummary`.
 pub(crate) fn plain(data: &Value, indent: &str) -> String {
     let checks = checks(&data["root_group"], &format!("{indent}    "));
-    format!("{checks}\n{}{}", metrics(data, &format!("{indent}  "), |_| true), meetings::text(data))
+    format!(
+        "{checks}\n{}{}",
+        metrics(data, &format!("{indent}  "), Marks::Shown, |_| true),
+        meetings::text(data)
+    )
 }
 
 /// Returns each threshold as a test case, for `jUnit`.
@@ -104,7 +108,15 @@ fn checks(group: &Value, indent: &str) -> String {
     text
 }
 
-fn metrics(data: &Value, indent: &str, is_shown: impl Fn(&str) -> bool) -> String {
+/// Whether a metric with a threshold begins with its verdict. As in k6, it does so only in a summary that has no section
+/// for the thresholds. People's scripts look for lines that begin with the name.
+#[derive(Clone, Copy, PartialEq)]
+enum Marks {
+    Shown,
+    Hidden,
+}
+
+fn metrics(data: &Value, indent: &str, marks: Marks, is_shown: impl Fn(&str) -> bool) -> String {
     let label = |name: &str| match name.split_once('{') {
         Some((_, tags)) => format!("  {{ {} }}", tags.strip_suffix('}').unwrap_or(tags)),
         None => name.to_owned(),
@@ -114,6 +126,7 @@ fn metrics(data: &Value, indent: &str, is_shown: impl Fn(&str) -> bool) -> Strin
     let width = all.iter().map(|(name, _)| label(name).chars().count() + 3).max().unwrap_or(0).min(60);
     let line = |(name, metric): (&str, &Value)| {
         let is_met = members(&metric["thresholds"]).map(|(_, verdict)| verdict["ok"] == true).min();
+        let is_met = is_met.filter(|_| marks == Marks::Shown);
         format!("{indent}{} {:.<width$}: {}\n", is_met.map_or(' ', mark), label(name), values(data, metric))
     };
     all.into_iter().filter(|(name, _)| is_shown(base(name))).map(line).collect()

@@ -280,6 +280,11 @@ async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_
         ("s.js -o csv=fileName=a.csv,timeFormat=rfc3339,saveInterval=5s", Ok(("a.csv", "\ndata_sent,20"))),
         ("K6_CSV_FILENAME=b.csv K6_OUT=csv s.js", Ok(("b.csv", "metric_name,"))),
         ("K6_OUT=influxdb s.js -o json=a,b=c.json", Ok(("a,b=c.json", "\"Point\""))),
+        ("s.js -e K6_OUT=csv=a.csv,json=e.json", Ok(("e.json", "\"Point\""))),
+        ("K6_OUT=influxdb s.js -e K6_OUT=json=e.json", Ok(("e.json", "\"Point\""))),
+        ("s.js -e K6_OUT=influxdb -o json=o.json", Ok(("o.json", "\"Point\""))),
+        ("s.js -o csv -e K6_CSV_FILENAME=e.csv", Ok(("e.csv", "metric_name,"))),
+        ("s.js -e K6_WEB_DASHBOARD_EXPORT=e.html", Ok(("e.html", "Result: "))),
         ("s.js --config config.json", Ok(("c.json", "\"Point\""))),
         ("s.js -o influxdb=http://me:hunter2@db", Err("take json=FILE, csv=FILE or web-dashboard")),
         ("K6_OUT=hunter2 s.js", Err("this kind of output is not supported")),
@@ -288,7 +293,7 @@ async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_
         ("s.js -o json=missing/a.json", Err("cannot write missing/a.json")),
         ("s.js -o json=a -o csv=./a", Err("two outputs would write to ./a")),
         ("s.js -o json=a --summary-export a", Err("an output and a report would both write to a")),
-        ("s.js --no-setup", Err("not all flags of k6 are supported")),
+        ("s.js --linger", Err("not all flags of k6 are supported")),
     ];
     for_each_at_once(cases, async |(line, expected)| {
         let script = "export default () => console.log('has run');";

@@ -1,4 +1,4 @@
-//! The configuration file and the `K6_…` variables.
+//! The configuration file, the `K6_…` variables, and the flags that set options.
 
 use super::beside::{folder, ours, same};
 use crate::for_each_at_once;
@@ -137,6 +137,64 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
         "K6_INSECURE_SKIP_TLS_VERIFY=true K6_BATCH_PER_HOST=2 K6_NO_COLOR=true K6_PAUSED=false s.js";
     let (status, text) = ours(files.path(), applied).await;
     assert_eq!((status, text.contains("WARN")), (Some(0), false));
+}
+
+#[tokio::test]
+async fn each_supported_option_has_the_flag_of_k6_and_a_switch_may_have_a_value() {
+    let code = "import exec from 'k6/execution';
+        export const options = { throw: true, insecureSkipTLSVerify: true, thresholds: { iterations: ['count<1'] } };
+        export default () => __ENV.NAMES.split(',').forEach((it) => console.log(`>> ${it} ${exec.test.options[it]}`));";
+    let files = folder(&[("s.js", code)]);
+    let cases = [
+        (
+            "--summary-time-unit ms --rps 5 --batch 2 --batch-per-host 1 --max-redirects 0 --user-agent 1.0",
+            "batch 2,batchPerHost 1,maxRedirects 0,rps 5,summaryTimeUnit ms,userAgent 1.0",
+            99,
+        ),
+        (
+            "--no-setup --no-teardown=true --discard-response-bodies --no-connection-reuse --no-vu-connection-reuse",
+            "discardResponseBodies true,noConnectionReuse true,noSetup true,noTeardown true,noVUConnectionReuse true",
+            99,
+        ),
+        (
+            "--min-iteration-duration 1ms --system-tags url --quiet=true --no-thresholds=true",
+            "minIterationDuration 1ms,systemTags url",
+            0,
+        ),
+        (
+            "--throw=false --insecure-skip-tls-verify=false --no-thresholds=false",
+            "insecureSkipTLSVerify false,throw false",
+            99,
+        ),
+    ];
+    for_each_at_once(cases, async |(flags, options, status)| {
+        let names: Vec<_> = options.split(',').map(|option| option.split(' ').next().unwrap()).collect();
+        let line = format!("NAMES={} s.js {flags}", names.join(","));
+        assert_eq!(same(files.path(), &line, status).await, options.replace(',', "\n"));
+    })
+    .await;
+    let (status, text) = ours(files.path(), "s.js --no-thresholds=flase").await;
+    assert!(status == Some(255) && text.contains("invalid value 'flase'"), "{text}");
+}
+
+#[tokio::test]
+async fn the_line_of_a_metric_begins_with_its_name_also_if_it_has_a_threshold() {
+    let code = "export const options = { thresholds: { iteration_duration: ['avg<60000'] } };
+        export default function () {}";
+    let files = folder(&[("s.js", code)]);
+    for_each_at_once(
+        [("compact", "    "), ("full", "    "), ("legacy", "   ✓ ")],
+        async |(mode, start)| {
+            let (_, text) =
+                ours(files.path(), &format!("s.js --summary-mode {mode} --summary-time-unit s")).await;
+            let line = text
+                .lines()
+                .find(|line| line.starts_with(&format!("{start}iteration_duration...")))
+                .expect(mode);
+            assert!(line.contains(": avg=0.") && !line.contains("ms"), "{line}");
+        },
+    )
+    .await;
 }
 
 #[tokio::test]
