@@ -33,6 +33,13 @@ pub(crate) struct Purchases {
     records: Mutex<Vec<Record>>,
 }
 
+/// A purchase that has its answer, and that goose has not counted yet.
+struct Sent {
+    metric: GooseRequestMetric,
+    latency: Duration,
+    answer: Answer,
+}
+
 impl Purchases {
     pub(crate) fn new(shop: &Shop, timeout: Duration) -> Self {
         Self {
@@ -51,6 +58,29 @@ impl Purchases {
         order: &Order,
         attempt: u32,
     ) -> Result<Answer, Box<TransactionError>> {
+        let sent = self.send_and_record(user, order, attempt).await?;
+        count(user, sent).await
+    }
+
+    /// Sends an order twice at the same moment, as a double click does.
+    pub(crate) async fn send_twice(
+        &self,
+        user: &mut GooseUser,
+        order: &Order,
+    ) -> Result<[Answer; 2], Box<TransactionError>> {
+        // A user of goose sends one request at a time, so a copy of it sends the second one.
+        let mut copy = user.clone();
+        let (first, second) =
+            tokio::join!(self.send_and_record(user, order, 0), self.send_and_record(&mut copy, order, 1));
+        Ok([count(user, first?).await?, count(user, second?).await?])
+    }
+
+    async fn send_and_record(
+        &self,
+        user: &mut GooseUser,
+        order: &Order,
+        attempt: u32,
+    ) -> Result<Sent, Box<TransactionError>> {
         // The client of goose would follow redirects and the proxy variables of the environment.
         user.client = self.shop.http().clone();
         let request = GooseRequest::builder()
@@ -73,8 +103,7 @@ impl Purchases {
                 errln!("the shop refuses connections; the run waits a few minutes for its restart");
             });
         }
-        count(user, metric, latency, &answer).await?;
-        Ok(answer)
+        Ok(Sent { metric, latency, answer })
     }
 
     /// Returns the time since the first request.
@@ -105,13 +134,20 @@ async fn send_uncounted(
     response
 }
 
-/// Lets goose count a purchase. "Sold out" serves a buyer, so it is not an error. "202, not finished" is one.
-async fn count(
-    user: &mut GooseUser,
-    mut metric: GooseRequestMetric,
-    latency: Duration,
-    answer: &Answer,
-) -> TransactionResult {
+/// Whether an answer is a new ticket, and not the stored answer to an earlier click.
+pub(crate) fn is_sale(answer: &Answer) -> bool {
+    answer.is_completed() && !answer.replayed
+}
+
+/// "Sold out" serves a buyer, so it is not an error. "202, not finished" is one. "In progress" is the right answer to a second
+/// click, because the first click gets the outcome.
+pub(crate) fn is_error(answer: &Answer) -> bool {
+    !answer.is_final() && answer.slug.as_deref() != Some("purchase-in-progress")
+}
+
+/// Lets goose count a purchase, and returns its answer.
+async fn count(user: &mut GooseUser, sent: Sent) -> Result<Answer, Box<TransactionError>> {
+    let Sent { mut metric, latency, answer } = sent;
     // In the logs, a custom request would have no URL, headers or body. So they get the real one.
     let log = user.config.request_log.take();
     let status = Some(metric.status_code);
@@ -120,7 +156,7 @@ async fn count(
     user.config.request_log = log;
     counted?;
     (metric.success, metric.error) = (true, String::new());
-    if !answer.is_final() {
+    if is_error(&answer) {
         // This always returns an error, to end the transaction. A buyer may retry instead.
         let _ = user.set_failure(&answer.label(), &mut metric, None, None);
     }
@@ -128,7 +164,7 @@ async fn count(
         metric.update = false;
         logger.send(Some(GooseLog::Request(metric))).map_err(|error| Box::new(error.into()))?;
     }
-    Ok(())
+    Ok(answer)
 }
 
 /// When the buyers of an attack arrive, if not at the same moment.

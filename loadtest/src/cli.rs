@@ -2,6 +2,8 @@
 
 mod given;
 mod race;
+mod typed;
+mod unused;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,6 +19,8 @@ use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 pub use self::given::Given;
 pub(crate) use self::race::CURL;
 pub use self::race::RaceArgs;
+pub(crate) use self::typed::CommandLine;
+pub use self::typed::Typed;
 use crate::experiment::Experiment;
 use crate::parse::{self, list, strategies};
 
@@ -209,6 +213,15 @@ Examples:
 /// Flags of `loadtest compare`.
 #[derive(Debug, Clone, Parser)]
 pub struct CompareArgs {
+    // These two fields come first, because clap forgets the source of a value when it reads the value.
+    /// The flags that do not have their defaults
+    #[command(flatten)]
+    pub given: Given,
+
+    /// The flags of the command line
+    #[command(flatten)]
+    pub typed: Typed,
+
     /// Run this k6 script instead of the experiments, by default in one round. It gets BASE_URL, STRATEGY and
     /// PRESENTER_TOKEN in __ENV, and the events that it creates or buys from are audited
     #[arg(
@@ -231,12 +244,12 @@ pub struct CompareArgs {
     pub env: Vec<String>,
 
     /// Run only what the last table needs: one round; the last tickets with the strategies none, raft-unfenced and raft, with
-    /// the charge strategy unique, and without the retry storm. traffic has fewer events
+    /// the charge strategy unique, and without the retry storm. traffic has fewer buyers
     #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
     pub quick: bool,
 
-    /// Print the counts and the speeds of each side, in place of one line per experiment. This is the default with
-    /// --strategies, and a pipe or a file always gets them
+    /// Also print the settings, and the counts and the speeds of each side. This is the default with --strategies, and a
+    /// pipe or a file always gets them
     #[arg(
         long,
         env = "LOADTEST_DETAILS",
@@ -276,7 +289,8 @@ pub struct CompareArgs {
     #[arg(long, env = "LOADTEST_EVENTS", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub events: u32,
 
-    /// Seats of each event (1 to 1000000)
+    /// Seats of each event of the last tickets (1 to 1000000). For traffic: the seats of the hall that it makes its estimate
+    /// for, by default 2000
     #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub capacity: u32,
 
@@ -366,6 +380,7 @@ const SALE_HELP: &str = "\
 Examples:
   loadtest sale --events 1 --capacity 500 --report-file sale.html
   loadtest sale --events 1 --capacity 500 --strategy none
+  loadtest sale --events 1 --capacity 500 --double-clicks 20 --charge-strategy none
   loadtest sale --script loadtest/scripts/steady.toml
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
 
@@ -381,10 +396,14 @@ These flags of goose work, too: --dashboard-host, --dashboard-auth-token, --dash
 #[derive(Debug, Clone, Parser)]
 #[command(mut_arg("test_plan", |flag| flag.value_parser(parse::test_plan)))]
 pub struct SaleArgs {
-    // This field comes first, because clap forgets the source of a value when it reads the value.
+    // These two fields come first, because clap forgets the source of a value when it reads the value.
     /// The flags that replace the values of the script
     #[command(flatten)]
     pub given: Given,
+
+    /// The flags of the command line
+    #[command(flatten)]
+    pub typed: Typed,
 
     /// TOML file with stages of virtual users and with thresholds
     #[arg(long, env = "LOADTEST_SCRIPT", value_name = "FILE")]
@@ -407,7 +426,12 @@ pub struct SaleArgs {
     #[arg(long, env = "LOADTEST_CAPACITY", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub capacity: u32,
 
-    /// Also print the tables of goose. A pipe or a file always gets them
+    /// The share of the buyers who click twice, in percent: they send their purchase twice at the same moment, and must be
+    /// charged once [default: that of the script, or 0]
+    #[arg(long, env = "LOADTEST_DOUBLE_CLICKS", value_name = "PERCENT", value_parser = parse::percent)]
+    pub double_clicks: Option<u32>,
+
+    /// Also print the settings, all counts, and the tables of goose. A pipe or a file always gets them
     #[arg(long, env = "LOADTEST_DETAILS", value_parser = clap::builder::FalseyValueParser::new())]
     pub details: bool,
 

@@ -1,7 +1,7 @@
 //! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
 //!
-//! `rounds` runs one experiment, `traffic` the one of that name, and `meter` shows the progress. When an experiment has ended, a terminal gets one line, and a
-//! pipe gets its details. The table with the main result comes last. `scripted` runs a k6 script instead.
+//! `rounds` runs one experiment, `traffic` the one of that name, and `meter` shows the progress. A pipe gets the details of
+//! each experiment when it has ended. The ending has the story, the table and the result. `scripted` runs a k6 script instead.
 
 mod meter;
 mod rounds;
@@ -27,6 +27,9 @@ use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
+    if args.script.is_none() {
+        args.check_unused_flags()?.iter().for_each(|warning| errln!("loadtest: {warning}"));
+    }
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
     if let Some(script) = &args.script {
@@ -45,17 +48,14 @@ async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
         .experiments
         .iter()
         .map(|&it| plans::sides(it, args).len() as u64 * u64::from(plans::rounds(it, args)));
-    let is_terminal = kit_output::stdout().is_terminal();
-    let is_brief = is_terminal && !args.details;
+    let has_details = args.details || !kit_output::stdout().is_terminal();
     let meter = Meter::new(rounds.sum());
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
         let (report, first_rounds) = rounds.run().await?;
-        meter.print(&match (is_brief, is_terminal) {
-            (true, _) => report::line(&report),
-            (false, true) => report::details(&report) + "\n",
-            (false, false) => report::experiment(&report) + "\n",
-        });
+        if has_details {
+            meter.print(&(report::experiment(&report) + "\n"));
+        }
         if experiment == Experiment::LastTickets {
             strategies = report.sides.iter().map(|side| side.result.clone()).collect();
             timelines = first_rounds;
@@ -72,31 +72,23 @@ async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
         strategies,
         timelines,
     };
-    let conclusion = comparison.conclude(args.max_p99_ms);
+    let conclusion = comparison.conclude(args.max_p99_ms, args.typed.line_of("compare"));
     claim.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
-    print(&comparison, &conclusion, &args.out, is_brief);
+    print(&comparison, &conclusion, &args.out, has_details);
     Ok(conclusion.status())
 }
 
-fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, is_brief: bool) {
-    let (summary, result) = (report::summary(&comparison.experiments), conclusion.text());
+fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
     let files = report::files(folder).map(|file| file.path.display().to_string());
-    if is_brief {
-        let [_, page] = files;
-        let summary = summary.trim_start_matches('\n');
-        out!("\n{summary}\n{result}Charts: {page}. For more figures, add --details.\n");
-        return;
+    if has_details {
+        files.iter().for_each(|file| errln!("wrote {file}"));
+        let Comparison { version, machine, profiles, settings, .. } = comparison;
+        out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
+        out!("{}\n", report::wrap(settings, 0));
     }
-    files.iter().for_each(|file| errln!("wrote {file}"));
-    let Comparison { version, machine, profiles, settings, .. } = comparison;
-    out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
-    out!("{}", report::wrap(settings, 0));
-    // The last lines are the ones that get read: the table, unless the run has a problem.
-    if conclusion.verdict.is_problem() {
-        out!("{summary}\n{result}");
-    } else {
-        out!("{result}{summary}");
-    }
+    let [_, page] = files;
+    out!("{}{}", conclusion.story_text(), report::summary(&comparison.experiments));
+    out!("Charts: {page}\n{}", conclusion.text());
 }
 
 fn settings(args: &CompareArgs, target: &str) -> String {

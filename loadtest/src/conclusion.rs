@@ -1,9 +1,11 @@
 //! [`Conclusion`]: the one result of a run of `sale`, `run` or `compare`.
 //!
 //! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from them. The exit
-//! status, the terminal and every report only show this value, so they cannot disagree. `show` has its texts.
+//! status, the terminal and every report only show this value, so they cannot disagree. `show` has its texts, and `story`
+//! the sentences that come first.
 
 mod show;
+mod story;
 
 use buyers::{StrategyReport, StrategyVerdict, judge};
 use chrono::{DateTime, SubsecRound as _, Utc};
@@ -11,12 +13,18 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::plural;
 
 pub(crate) use self::show::markdown_cell;
+pub(crate) use self::story::{Next, Story, briefly};
 
 /// The exit status if evidence is missing.
 const EXIT_UNKNOWN: u8 = 2;
 
 /// The exit status of `sale` and `compare` if the run has not reached its end.
 pub(crate) const EXIT_INCOMPLETE: u8 = 3;
+
+/// The exit status of `sale` and `compare` if a threshold was missed.
+const EXIT_THRESHOLD: u8 = 4;
+
+const NOT_ENDED: &str = "The run has not reached its end.";
 
 /// The result of a run. Each JSON report has it as the field `result`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -28,6 +36,9 @@ pub(crate) struct Conclusion {
     pub(crate) date: DateTime<Utc>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checks: Vec<Check>,
+    /// Only `sale` and the experiments of `compare` have one, if they have counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) story: Option<Story>,
 }
 
 /// One condition, and what the run has shown about it.
@@ -128,14 +139,24 @@ impl Conclusion {
     pub(crate) fn of_shop(sides: &[StrategyReport], checks: Vec<Check>) -> Self {
         let any = |state| checks.iter().any(|check| check.verdict == state);
         let (status, verdict) = match judge::exit_status(sides, any(State::Fail)) {
-            0 | 4 if any(State::Unknown) => (EXIT_UNKNOWN, State::Unknown),
+            0 | EXIT_THRESHOLD if any(State::Unknown) => (EXIT_UNKNOWN, State::Unknown),
             0 if any(State::Incomplete) => (EXIT_INCOMPLETE, State::Incomplete),
             0 => (0, best(&checks, Kind::Audit)),
             EXIT_UNKNOWN => (EXIT_UNKNOWN, State::Unknown),
             EXIT_INCOMPLETE => (EXIT_INCOMPLETE, State::Incomplete),
             status => (status, State::Fail),
         };
-        Self::new(verdict, Some(status), checks)
+        let reason = match verdict {
+            State::Pass => "The protections that were tested have worked.",
+            State::Damage => "The damage was expected, so it is no error.",
+            State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
+            State::Fail => "The shop has broken a promise.",
+            State::Unknown => "The evidence for a verdict is missing.",
+            State::Incomplete if any(State::Incomplete) => NOT_ENDED,
+            State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
+            State::Untested => "This run proves nothing about a protection.",
+        };
+        Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
     }
 
     /// Concludes a k6 script, whose exit status follows the rules of k6.
@@ -148,11 +169,18 @@ impl Conclusion {
     /// Concludes a run that has no figures, or none yet.
     pub(crate) fn incomplete(exit_status: Option<u8>, why: &str) -> Self {
         let conclusion = Self::new(State::Incomplete, exit_status, vec![Check::end(State::Incomplete, why)]);
-        Self { reason: "The run has not reached its end.".to_owned(), ..conclusion }
+        Self { reason: NOT_ENDED.to_owned(), ..conclusion }
     }
 
     fn new(verdict: State, exit_status: Option<u8>, checks: Vec<Check>) -> Self {
-        Self { verdict, exit_status, reason: tally(&checks), date: Utc::now().trunc_subsecs(0), checks }
+        Self {
+            verdict,
+            exit_status,
+            reason: tally(&checks),
+            date: Utc::now().trunc_subsecs(0),
+            checks,
+            story: None,
+        }
     }
 
     pub(crate) fn status(&self) -> u8 {
@@ -167,7 +195,7 @@ fn best(checks: &[Check], main: Kind) -> State {
     found.unwrap_or(State::Untested)
 }
 
-/// Counts the checks by their verdicts: "3 checks: 1 failed, 2 passed."
+/// Counts the checks of a k6 script by their verdicts: "3 checks: 1 failed, 2 passed."
 fn tally(checks: &[Check]) -> String {
     if checks.is_empty() {
         return "The script has no thresholds.".to_owned();
@@ -177,9 +205,7 @@ fn tally(checks: &[Check]) -> String {
         (State::Unknown, "unknown"),
         (State::Incomplete, "incomplete"),
         (State::Pass, "passed"),
-        (State::Damage, "with expected damage"),
         (State::Untested, "untested"),
-        (State::Skipped, "skipped"),
     ];
     let counts = words.into_iter().filter_map(|(state, word)| {
         let count = checks.iter().filter(|check| check.verdict == state).count();

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(crate) use self::course::{Course, Interval, Sample};
-pub(crate) use self::text::{Column, count, rate, time};
+pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
 
 /// The figures of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -50,6 +50,14 @@ pub(crate) struct Tickets {
     pub(crate) sold_out: i64,
     /// Events at whose last seats buyers have competed.
     pub(crate) contested: usize,
+    /// Buyers who have sent two clicks at the same moment, and have got a ticket.
+    #[serde(default)]
+    pub(crate) double_clicks: usize,
+    /// The charges too many, as the audit has counted them. `None` if it could not count.
+    pub(crate) double_charged: Option<i64>,
+    /// The times of the answers with a new ticket. "Sold out" needs no payment and often no lock, so it has its own.
+    pub(crate) ticket_ms: Option<Times>,
+    pub(crate) sold_out_ms: Option<Times>,
 }
 
 /// The requests of one kind, or of all kinds.
@@ -143,8 +151,20 @@ impl Figures {
         Self::deserialize(&report["figures"]).ok().or_else(|| {
             let metrics = GooseMetrics::deserialize(&report["raw_metrics"]).ok()?;
             let title = "A load test with goose".to_owned();
-            Some(Self { title, ..Self::of_goose(&metrics, metrics.duration as f64) })
+            let figures = Self::of_goose(&metrics, metrics.duration as f64);
+            // Such a report may have corrected rates. Its length then follows from the rate of all requests.
+            let total = report["raw_request_metrics"].as_array().and_then(|rows| rows.last());
+            let per_s =
+                total.and_then(|row| row["requests_per_second"].as_f64()).filter(|per_s| *per_s > 0.0);
+            let seconds = per_s.map_or(figures.seconds, |per_s| figures.total.count as f64 / per_s);
+            Some(Self { title, ..Self::of_goose(&metrics, seconds) })
         })
+    }
+
+    /// Whether the rates can be compared with those of another run. An earlier release, whose report has no course, has
+    /// divided by whole seconds.
+    pub(crate) fn has_exact_rates(&self) -> bool {
+        !self.course.intervals.is_empty()
     }
 
     fn of_kinds(mut kinds: Vec<Requests>, times: Option<Times>, seconds: f64) -> Self {
@@ -226,7 +246,7 @@ impl Status {
 }
 
 impl Times {
-    fn of(mut times: Vec<f64>) -> Option<Self> {
+    pub(crate) fn of(mut times: Vec<f64>) -> Option<Self> {
         let avg = times.iter().copied().reduce(|sum, ms| sum + ms)? / times.len() as f64;
         Some(Self::new(avg, |percent| goose_k6::percentile(&mut times, percent).unwrap_or_default()))
     }

@@ -75,6 +75,7 @@ pub(crate) const HELP: Help = Help {
                 ("--strategy NAME", "How seats are protected"),
                 ("--events N", "Events on sale"),
                 CAPACITY,
+                ("--double-clicks PERCENT", "Buyers who send their purchase twice"),
                 ("--script FILE", "TOML file with stages and thresholds"),
                 REPORT,
                 TARGET,
@@ -101,7 +102,7 @@ pub(crate) const HELP: Help = Help {
         ("The verdict", "--count --count-command --count-wait --queued --sold-text --refused-text"),
         (
             "The load",
-            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --rps --min-iteration-duration",
+            "--seats --buyers --rates --twice --clients --events --capacity --vus --duration --iterations --stage --rounds --reset --reset-command --seconds --seed --retry-ms --no-storm --double-clicks --rps --min-iteration-duration",
         ),
         ("Protections", "--strategy --strategies --charge-strategy --payment-key --widen-ms"),
         ("The script", "--init --script --env --config --include-system-env-vars --no-setup --no-teardown"),

@@ -14,16 +14,16 @@
 //! | [`report`] | the tables, `report.json` and `report.html` of a comparison, and the page of a sale or a script |
 //! | `figures` | what a sale or a script has measured |
 //! | `claim` | the report files of a run, from its start to its end |
-//! | `traffic` | the arrivals of the experiment `traffic`, and the verdict on each rate |
+//! | `traffic` | the arrivals of the experiment `traffic`, and its figures at each rate |
 //! | `plans` | the sides of each experiment, and the one setting in which they differ |
 //! | [`target`] | the shop that is measured |
 //! | `attack` | lets [goose](https://book.goose.rs) send the buyers |
-//! | [`cli`] | the flags |
 //! | `script` | the TOML script of a sale |
 //! | `threshold` | a limit that a sale must keep |
 //! | `conclusion` | the one result of a run, which the exit status, the terminal and the reports show |
+//! | [`cli`] | the flags |
 //! | [`experiment`] | the experiments, and what each one tests |
-//! | `parse`, `quiet` | read the values of flags, and filter the lines of goose |
+//! | `parse`, `quiet`, `wrap` | read the values of flags, filter the lines of goose, and break our own lines |
 
 mod attack;
 mod claim;
@@ -45,3 +45,4 @@ pub mod target;
 mod threshold;
 pub mod throughput;
 mod traffic;
+mod wrap;

@@ -45,6 +45,13 @@ pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
     rates.ok_or_else(|| "write at most 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned())
 }
 
+/// Parses a whole share in percent, with or without its sign.
+pub(crate) fn percent(text: &str) -> Result<u32, String> {
+    let number = text.trim().trim_end_matches('%').trim_end();
+    let percent = number.parse().ok().filter(|percent| *percent <= 100);
+    percent.ok_or_else(|| "write a whole number of percent from 0 to 100, such as 20".to_owned())
+}
+
 /// Parses comma-separated strategies, or `all`.
 pub(crate) fn strategies(text: &str) -> Result<Vec<Strategy>, Invalid> {
     match text.to_lowercase().trim() {

@@ -1,6 +1,6 @@
 //! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
 //!
-//! Each virtual user buys a ticket, pauses, and returns as another buyer. After the sale come the audit of all events and the
+//! Each virtual user buys a ticket, pauses, and returns as another buyer. A share of the buyers can click twice. After the sale come the audit of all events and the
 //! conclusion. The reports are written last, so that they have both.
 //!
 //! | module | what it does |
@@ -9,7 +9,9 @@
 //! | `selling` | the sale in progress |
 //! | `buyers` | chooses the event of each buyer |
 //! | `contest` | decides whether the sale has tested anything |
+//! | `story` | says in plain words what the sale has shown |
 //! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
+//! | `timed` | reports the time of each purchase to goose |
 
 mod buyers;
 mod contest;
@@ -17,14 +19,18 @@ mod live;
 mod schedule;
 mod selling;
 mod signals;
+mod story;
 mod tally;
+mod timed;
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use ::buyers::{Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round};
+use ::buyers::{
+    Answer, Evidence, Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round,
+};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
@@ -33,20 +39,23 @@ use kit_output::{errln, out};
 use service_kit::input::without_password;
 use ticketing_types::plural;
 
+use self::contest::Advice;
 use self::live::Live;
 use self::schedule::Schedule;
 use self::selling::Selling;
 use self::signals::Signals;
+use self::story::Facts;
 use crate::claim::Claim;
 use crate::cli::SaleArgs;
 use crate::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
-use crate::figures::{Figures, Tickets};
+use crate::figures::{Figures, LABEL_WIDTH, Tickets, Times};
 use crate::goose_report::{GooseReports, Tables};
 use crate::quiet::Quiet;
 use crate::report::Profiles;
 use crate::script::Script;
 use crate::target::Target;
 use crate::threshold::Threshold;
+use crate::traffic::Stock;
 use crate::{attack, parse, report};
 
 const CUT_SHORT: &str = "the sale was stopped before its end";
@@ -56,6 +65,8 @@ struct Settings {
     config: GooseConfiguration,
     schedule: Schedule,
     plan: Plan,
+    /// In percent of the buyers.
+    double_clicks: u32,
     thresholds: Vec<Threshold>,
 }
 
@@ -64,8 +75,7 @@ struct Ended {
     metrics: GooseMetrics,
     figures: Figures,
     audit: StrategyReport,
-    /// Whether the audit has found nothing because no buyers have competed for a last seat.
-    is_untested: bool,
+    profiles: Profiles,
     conclusion: Conclusion,
 }
 
@@ -106,7 +116,8 @@ async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result
         out!("{}", text(&args, &ended));
         claim.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
         reports.files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
-        if conclusion.verdict == State::Incomplete {
+        // In a terminal, the story has just said so.
+        if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
             errln!("loadtest: {CUT_SHORT}");
         }
         out!("\n{}", conclusion.text());
@@ -134,16 +145,18 @@ fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings>
         plan.request_timeout = parse::seconds(&time).map_err(|why| anyhow!("--timeout {time}: {why}"))?;
         ensure!(!plan.request_timeout.is_zero(), "--timeout must be longer than 0 seconds");
     }
+    let of_script = script.as_ref().and_then(|script| script.double_clicks).map(|share| share.0);
+    let double_clicks = args.double_clicks.or(of_script).unwrap_or(0);
     let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
     for rule in config.threshold {
         thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
     }
     config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
-    Ok(Settings { schedule: Schedule::of(&config)?, config, plan, thresholds })
+    Ok(Settings { schedule: Schedule::of(&config)?, config, plan, double_clicks, thresholds })
 }
 
 async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU32>) -> anyhow::Result<Ended> {
-    let Settings { mut config, schedule, plan, thresholds } = settings;
+    let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
     let mut shop = args.shop.clone();
     shop.target = shop.target.or(config.host.take());
     let target = Target::open(&shop).await?;
@@ -154,8 +167,8 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     announce_dashboard(&mut config)?;
 
     // 1. Sell, and let the shop audit its events.
-    let sale = Arc::new(Selling::new(&target.shop, &plan, schedule.users_max, begun));
-    let mut live = Live::new(&sale, &config, schedule.time);
+    let sale = Arc::new(Selling::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
+    let mut live = Live::new(&sale, &config, &schedule);
     let (mut metrics, mut figures) = Default::default();
     let send_buyers = async || {
         metrics = live.during(run_goose(config, &sale)).await?;
@@ -165,7 +178,8 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         Ok(burst)
     };
     let evidence = round::play(&target.shop, &plan, &Progress::default(), send_buyers).await?;
-    let (report, contested) = (judge::round(&evidence), contest::contested(&plan, &evidence.burst.records));
+    let report = judge::round(&evidence);
+    let tickets = tickets(&evidence, &report);
 
     // 2. Describe the sale.
     figures.title = format!("A sale with the strategy {}", plan.strategy);
@@ -177,27 +191,51 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         report.charge_strategy.unwrap_or(plan.charge_strategy()),
         target.name
     );
-    (figures.hosts, figures.tickets) = (vec![host], Some(tickets(&plan, &report, contested)));
+    figures.hosts = vec![host];
+    figures.tickets = Some(tickets);
 
-    // 3. Judge it. Damage and missing evidence count also without a contest.
-    let checks = thresholds.iter().map(|it| it.check(&metrics.thresholds, &report, &figures));
-    let mut checks: Vec<_> = checks.collect();
+    // 3. Judge it.
     let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
-    let advice = contest::advice(&plan, report.buyers - report.unserved, schedule.users_max, is_throttled);
-    let mut audit = judge::strategy(plan.strategy, vec![report]);
+    let advice = Advice::of(&plan, report.buyers - report.unserved, schedule.users_max, is_throttled);
+    let audit = judge_audit(report.clone(), &tickets, &advice);
+    let verdict = State::from(audit.verdict);
+    let mut checks = Vec::new();
+    for threshold in &thresholds {
+        let check = threshold.check(&metrics.thresholds, &report, &figures);
+        checks.push(if is_cut_short { threshold.when_cut_short(check) } else { check });
+    }
+    checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
+    checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
+    let mut conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
+
+    // 4. Say what has happened.
+    let uncounted = evidence.audits.iter().flatten().map(|audit| Stock::of(audit).too_many).sum();
+    let facts = Facts {
+        plan: &plan,
+        report: &report,
+        tickets: &tickets,
+        verdict,
+        uncounted,
+        is_cut_short,
+        advice: &advice,
+    };
+    conclusion.story = Some(facts.story(args.typed.line_of("sale")));
+    Ok(Ended { metrics, figures, audit, profiles, conclusion })
+}
+
+/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass needs a contest for a last seat.
+fn judge_audit(report: RoundReport, tickets: &Tickets, advice: &Advice) -> StrategyReport {
+    let mut audit = judge::strategy(report.strategy, vec![report]);
     if audit.verdict != StrategyVerdict::RaceNotReproduced {
         // A sale has one round.
         audit.reason = audit.rounds[0].reason.clone();
     }
     let is_clean = matches!(audit.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
-    let is_untested = is_clean && contested == 0;
-    if is_untested {
-        (audit.verdict, audit.reason) = (StrategyVerdict::RaceNotReproduced, advice);
+    if is_clean && tickets.contested == 0 {
+        audit.verdict = StrategyVerdict::RaceNotReproduced;
+        audit.reason = advice.text();
     }
-    checks.push(Check::audit(format!("audit ({})", audit.name), audit.verdict.into(), audit.reason.clone()));
-    checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
-    let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
-    Ok(Ended { metrics, figures, audit, is_untested, conclusion })
+    audit
 }
 
 /// Prints the address of the dashboard. If its port were in use, that address would show another program.
@@ -230,29 +268,48 @@ fn prints_tables_itself(config: &GooseConfiguration) -> bool {
     config.running_metrics.is_some() || config.no_autostart
 }
 
-fn tickets(plan: &Plan, report: &RoundReport, contested: usize) -> Tickets {
+fn tickets(Evidence { plan, burst, .. }: &Evidence, report: &RoundReport) -> Tickets {
+    let times_of = |is_wanted: fn(&Answer) -> bool| {
+        let wanted = burst.records.iter().filter(|record| is_wanted(&record.answer));
+        Times::of(wanted.map(|record| record.latency_ms).collect())
+    };
     Tickets {
         events: plan.events,
         seats: report.capacity,
         sold: report.is_counted().then_some(report.sold),
         oversold: report.is_counted().then_some(report.oversold),
         sold_out: report.sold_out,
-        contested,
+        contested: contest::contested(plan, &burst.records),
+        double_clicks: contest::double_clicks(&burst.records),
+        double_charged: report.is_counted().then_some(report.double_charged),
+        ticket_ms: times_of(attack::is_sale),
+        sold_out_ms: times_of(Answer::is_sold_out),
     }
 }
 
-/// Returns what is printed before the conclusion. In a terminal, it fits on one screen.
-fn text(args: &SaleArgs, Ended { metrics, figures, audit, is_untested, .. }: &Ended) -> String {
-    let goose = &args.goose;
+/// Returns what is printed before the thresholds and the result. Without the details, it fits on one screen.
+fn text(args: &SaleArgs, ended: &Ended) -> String {
     let has_details = args.details || !kit_output::stdout().is_terminal();
-    let has_tables =
-        has_details && !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
+    let mut text = if has_details { details(&args.goose, ended) } else { String::new() };
+    text += &format!("\n{}\n", ended.conclusion.story_text());
+    for (name, figure) in ended.figures.lines() {
+        text += &report::wrap(&format!("{name:LABEL_WIDTH$}{figure}"), LABEL_WIDTH);
+    }
+    if ended.profiles.is_slow_shop() {
+        text += "The shop is a debug build, so these times are longer than those of a release.\n";
+    }
+    text
+}
+
+/// Returns the tables of goose, the settings, and all counts of the audit.
+fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &Ended) -> String {
+    let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
     let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
-    let lines = figures.lines().into_iter();
-    let lines: String = lines.map(|(name, text)| report::wrap(&format!("{name:15}{text}"), 15)).collect();
-    let verdict = if *is_untested { State::Untested.name() } else { audit.verdict.name() };
-    let audit = report::audit_of_sale(audit, verdict, has_details);
-    format!("{tables}\n{}\n{lines}\n{audit}", report::wrap(&figures.settings, 0))
+    let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
+        format!(" Buyers have competed for the last seat of {contested} of {}.", plural(events, "event"))
+    });
+    let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
+    format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
 }
 
 /// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end "canceling", too.

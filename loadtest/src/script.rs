@@ -1,5 +1,5 @@
 //! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual users and
-//! thresholds, and can name the events and their seats. `loadtest/scripts` has examples.
+//! thresholds, and can name the events, their seats and the share of double clicks. `loadtest/scripts` has examples.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -26,6 +26,7 @@ pub(crate) struct Script {
     stages: Vec<Stage>,
     pub(crate) events: Option<Count<1000>>,
     pub(crate) capacity: Option<Count<1_000_000>>,
+    pub(crate) double_clicks: Option<Percent>,
     pub(crate) charge_strategy: Option<ChargeStrategy>,
     #[serde(default)]
     pub(crate) thresholds: Vec<Threshold>,
@@ -79,6 +80,19 @@ impl<const MAX: u32> TryFrom<Value> for Count<MAX> {
         let text = text_of(value);
         let count = text.trim().parse().ok().filter(|count| (1..=MAX).contains(count));
         count.map(Self).ok_or_else(|| format!("`{text:.60}` is not a whole number from 1 to {MAX}"))
+    }
+}
+
+/// A share of the buyers, written as `20` or `"20%"`.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Percent(pub(crate) u32);
+
+impl TryFrom<Value> for Percent {
+    type Error = String;
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = text_of(value);
+        parse::percent(&text).map(Self).map_err(|why| format!("`{text:.60}` is not a share: {why}"))
     }
 }
 
@@ -138,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_scripts_of_this_repository_have_more_buyers_than_seats() {
+    fn the_scripts_of_this_repository_have_more_buyers_than_seats_and_double_clicks() {
         let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).expect("a folder");
         let scripts = scripts.map(|file| file.expect("a file").path());
         let scripts = scripts.filter(|path| path.extension().is_some_and(|kind| kind == "toml"));
@@ -150,6 +164,7 @@ mod tests {
             let buyers: u64 = steps.windows(2).map(|pair| (pair[0].0 + pair[1].0) * pair[1].1 / 2000).sum();
             let seats = script.events.zip(script.capacity).map(|(events, each)| u64::from(events.0 * each.0));
             assert!(seats.is_some_and(|seats| 2 * buyers >= 3 * seats), "{buyers} buyers, {seats:?} seats");
+            assert!(script.double_clicks.is_some_and(|share| share.0 > 0));
         }
     }
 
@@ -178,6 +193,17 @@ mod tests {
         for wrong in ["events = 0", "events = 1001", "capacity = 1.5", "capacity = -1", "capacity = [1]"] {
             let error = refused(&format!("{stages}{wrong}"));
             assert!(error.contains("line 2") && error.contains("is not a whole number from 1 to"), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_share_of_double_clicks_is_a_whole_percent() {
+        let script = |share| format!("stages = [{{ duration = '1s', target = 1 }}]\ndouble_clicks = {share}");
+        for share in ["20", "'20'", "'20%'", "' 20 % '"] {
+            assert_eq!(Script::parse(&script(share)).expect(share).double_clicks.map(|it| it.0), Some(20));
+        }
+        for wrong in ["0.2", "101", "-1", "true"] {
+            assert!(refused(&script(wrong)).contains("a whole number of percent from 0 to 100"), "{wrong}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
 //!
 //! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the counts of the
-//! audit are judged here. Each threshold becomes one check of the conclusion.
+//! audit and the rate are judged here. Each threshold becomes one check of the conclusion.
 
 use buyers::RoundReport;
 use goose::threshold::ThresholdResult;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use ticketing_types::audit::Verdict;
 
 use crate::conclusion::{Check, State};
-use crate::figures::Figures;
+use crate::figures::{Figures, rate};
 use crate::parse;
 
 /// The numbers of the audit that a threshold can name.
@@ -22,12 +22,17 @@ const COUNTS: [Count; 4] = [
     ("sold", |report| report.sold),
 ];
 
+const NO_REQUEST: &str = "no such request was counted";
+
 /// A condition on the result of a sale.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) enum Threshold {
     /// A rule on a count of the audit.
     Count(Count, Operator, i64),
+    /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the number of users
+    /// is steady, and so judge another rate than the one that the reports show.
+    Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
     /// A rule on latencies or errors: in the words of goose, and as the reports show it.
     Goose { rule: String, shown: String },
 }
@@ -76,6 +81,11 @@ impl Threshold {
         let mut spellings = spellings.into_iter().chain(in_ms);
         let rule = spellings.find(|rule| rule.parse::<goose::threshold::Threshold>().is_ok())?;
         let shown = if symbol == operator.symbol { rule.clone() } else { text.trim().to_owned() };
+        if name == "rps" {
+            let (_, operator, _) = condition::parse(&rule)?;
+            let request = request.strip_prefix(" for ").map(|request| request.trim().to_owned());
+            return Some(Self::Rate { shown, operator, limit: value.parse().ok()?, request });
+        }
         Some(Self::Goose { rule, shown })
     }
 
@@ -83,7 +93,7 @@ impl Threshold {
     pub(crate) fn rule_of_goose(&self) -> Option<String> {
         match self {
             Self::Goose { rule, .. } => Some(rule.clone()),
-            Self::Count(..) => None,
+            Self::Count(..) | Self::Rate { .. } => None,
         }
     }
 
@@ -94,7 +104,6 @@ impl Threshold {
         report: &RoundReport,
         figures: &Figures,
     ) -> Check {
-        let is_contested = figures.tickets.is_some_and(|tickets| tickets.contested > 0);
         let verdict = |holds| if holds { State::Pass } else { State::Fail };
         let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
         match self {
@@ -104,28 +113,70 @@ impl Threshold {
                     return unknown(rule, "the audit could not count");
                 }
                 let holds = operator.holds(count, *limit as f64);
-                if holds && *name == "oversold" && count == 0.0 && !is_contested {
-                    let why = "no buyers have competed for a last seat".to_owned();
-                    return Check::threshold(rule, State::Untested, why, Some(count));
+                if let Some(why) = why_untested(name, figures).filter(|_| holds && count == 0.0) {
+                    return Check::threshold(rule, State::Untested, why.to_owned(), Some(count));
                 }
                 Check::threshold(rule, verdict(holds), count.to_string(), Some(count))
+            }
+            Self::Rate { shown, operator, limit, request } => {
+                let requests = match request {
+                    Some(key) => figures.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
+                    None => Some(&figures.total).filter(|total| total.count > 0),
+                };
+                let Some(per_s) = requests.map(|requests| requests.per_s) else {
+                    return unknown(shown.clone(), NO_REQUEST);
+                };
+                let observed = format!("{} per second", rate(per_s));
+                Check::threshold(shown.clone(), verdict(operator.holds(per_s, *limit)), observed, Some(per_s))
             }
             Self::Goose { rule, shown } => {
                 let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
                     return unknown(shown.clone(), "goose has not judged it");
                 };
-                let is_rate = ["rps", "error"].iter().any(|name| rule.to_lowercase().starts_with(name));
-                if is_rate && figures.prevented > 0 && result.value > Some(0.0) {
+                if result.value.is_none() {
+                    return unknown(shown.clone(), NO_REQUEST);
+                }
+                if rule.starts_with("error") && figures.prevented > 0 && result.value > Some(0.0) {
                     return unknown(shown.clone(), "--co-mitigation has added requests that were not sent");
                 }
                 // goose rounds one error in 100,000 requests to 0%.
                 let is_rounded = result.observed == "0%" && result.value > Some(0.0);
                 let observed = if is_rounded { "above 0%" } else { &result.observed };
-                // All other rates are those of the whole sale.
-                let observed = observed.replace("from Maintain", "while the number of users was steady");
-                Check::threshold(shown.clone(), verdict(result.passed), observed, result.value)
+                Check::threshold(shown.clone(), verdict(result.passed), observed.to_owned(), result.value)
             }
         }
+    }
+
+    /// Corrects the check of a sale that was stopped before its end. A verdict stays only if the rest of the sale could not
+    /// have changed it.
+    pub(crate) fn when_cut_short(&self, check: Check) -> Check {
+        let is_settled = match self {
+            // A count only grows, so it stays above a limit that it has passed.
+            Self::Count(_, _, limit) => check.value > Some(*limit as f64),
+            // So does the longest time, and an error does not go away.
+            Self::Goose { rule, .. } => {
+                let rule = rule.replace(' ', "");
+                let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
+                check.verdict == State::Fail && (rule.starts_with("max<") || forbids_errors)
+            }
+            Self::Rate { .. } => false,
+        };
+        if is_settled || !matches!(check.verdict, State::Pass | State::Fail) {
+            return check;
+        }
+        let observed = format!("it was {} when the sale was stopped", check.observed);
+        Check { verdict: State::Incomplete, observed, ..check }
+    }
+}
+
+/// Returns why a count of 0 proves nothing: the sale has given this damage no chance.
+fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
+    match (name, figures.tickets?) {
+        ("oversold", tickets) if tickets.contested == 0 => Some("no buyers have competed for a last seat"),
+        ("double_charged", tickets) if tickets.double_clicks == 0 => {
+            Some("no buyer bought with a double click")
+        }
+        _ => None,
     }
 }
 

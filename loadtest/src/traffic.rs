@@ -2,6 +2,12 @@
 //!
 //! Only this rate changes. The shop's total load stays the same, because more or fewer events are on sale at once: with a load
 //! of 100 buyers per second, these are 100 events at a rate of 1, and 10 events at a rate of 10.
+//!
+//! The events are small, so that even a slow one sells out within a round. `estimate` applies their damage to a large hall, and
+//! `race_time` measures the time that explains it.
+
+mod estimate;
+mod race_time;
 
 use std::time::Duration;
 
@@ -10,10 +16,17 @@ use buyers::{Evidence, Record, RoundReport};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
+use ticketing_types::Strategy;
+
+pub use self::estimate::Estimate;
+pub(crate) use self::estimate::Stock;
 
 /// The seats and the buyers of each event.
-pub(crate) const SEATS: u32 = 5;
-pub(crate) const BUYERS: u32 = 10;
+pub(crate) const SEATS: u32 = 20;
+pub(crate) const BUYERS: u32 = 25;
+
+/// The seats of the hall that the estimate is for, unless `--capacity` names them.
+pub(crate) const HALL_SEATS: u32 = 2000;
 
 /// The limits of the total load, in buyers per second.
 const LOAD_MIN: u32 = 10;
@@ -39,6 +52,10 @@ pub(crate) struct Load {
 pub struct Curve {
     /// The total load of the shop, in buyers per second.
     pub load: u32,
+    /// The seats of each event.
+    pub seats: u32,
+    /// The seats of the hall that `too_many_in_hall` is for.
+    pub hall_seats: u32,
     /// The lowest rate comes first.
     pub points: Vec<Point>,
 }
@@ -69,24 +86,32 @@ pub struct Measured {
     pub share_between: Option<[f64; 2]>,
     /// The median time of the purchases that got a ticket.
     pub purchase_ms: Option<f64>,
+    /// The tickets too many for each 1,000 seats.
+    pub too_many_per_1000: Option<Estimate>,
+    /// The tickets too many that a hall must expect at this rate.
+    pub too_many_in_hall: Option<Estimate>,
+    /// How close two buyers must arrive for one to read before the other has written. Only the side without a lock has it.
+    pub race_ms: Option<f64>,
 }
 
 impl Load {
     /// Chooses a load for a shop that has needed these times for its purchases, while it sold at full speed for a while.
     pub(crate) fn of(purchases_ms: Vec<f64>, time: Duration) -> Self {
         let load = (purchases_ms.len() as f64 / time.as_secs_f64() * SHARE_OF_FULL_SPEED) as u32;
-        let buyers_per_s = (load - load % BUYERS).clamp(LOAD_MIN, LOAD_MAX);
+        let buyers_per_s = (load - load % LOAD_MIN).clamp(LOAD_MIN, LOAD_MAX);
         Self { buyers_per_s, slow_ms: QUEUED_MS.max(10.0 * median(purchases_ms)) }
     }
 
-    /// Returns when the buyers of each side arrive, in a round of 10 seconds or more. Buyer `n` wants the event `n mod events`.
+    /// Returns when the buyers of each side arrive, in a round of about these seconds. Buyer `n` wants the event `n mod events`.
     ///
     /// The buyers of an event come at independent random times while it is on sale. The events open at equal distances, and the
     /// sides take turns, with the same random times. A sale that would last beyond the end of the round has its remaining part at
     /// the beginning, so the load is even.
     pub(crate) fn arrivals(self, rate: u32, seconds: u32, seed: u64) -> [Vec<Duration>; 2] {
-        let (on_sale_s, round_s) = (f64::from(BUYERS) / f64::from(rate), f64::from(seconds));
-        let events = self.buyers_per_s * seconds / BUYERS / 2;
+        // Each buyer has `BUYERS - 1` others to race with, and these come at the rate.
+        let on_sale_s = f64::from(BUYERS - 1) / f64::from(rate);
+        let events = (self.buyers_per_s * seconds / BUYERS / 2).max(1);
+        let round_s = (f64::from(2 * events * BUYERS) / f64::from(self.buyers_per_s)).max(on_sale_s);
         [0.0, 0.5].map(|turn| {
             let mut random = StdRng::seed_from_u64(seed ^ (u64::from(rate) << 32));
             let arrivals = (0..events * BUYERS).map(|buyer| {
@@ -127,6 +152,7 @@ impl Load {
         arrivals: &[Duration],
         evidence: &Evidence,
         report: &RoundReport,
+        hall_seats: u32,
     ) -> Measured {
         let records = &evidence.burst.records;
         let Some(audits) = evidence.audits.as_ref().filter(|_| report.is_counted()) else {
@@ -137,18 +163,45 @@ impl Load {
         }
         let sales: Vec<_> =
             records.iter().filter(|it| it.answer.is_completed()).map(|it| it.latency_ms).collect();
-        if sales.is_empty() {
+        let events: Vec<_> = audits.iter().map(Stock::of).collect();
+        if sales.is_empty() || events.iter().all(|event| event.taken <= 0) {
             return Measured::unknown("no buyer has got a ticket".to_owned());
         }
         let oversold = audits.iter().filter(|audit| audit.oversold > 0).count() as u32;
-        Measured::of(oversold, audits.len() as u32, median(sales))
+        let race_ms = race_ms(arrivals, records).filter(|_| evidence.plan.strategy == Strategy::None);
+        Measured { race_ms, ..Measured::of(&events, oversold, median(sales), hall_seats) }
     }
 }
 
+/// Returns the length of the round for a rate. A race is rare at a low rate, so that gets most of the time. With the highest
+/// load, one buyer per second gets 2,560 seats on each side.
+pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
+    let (at_rate_1, shortest) = if is_quick { (28.0, 4) } else { (64.0, 5) };
+    let seconds = at_rate_1 / f64::from(rate).sqrt();
+    (seconds as u32).max(shortest)
+}
+
+fn race_ms(arrivals: &[Duration], records: &[Record]) -> Option<f64> {
+    let sale = |record: &Record| {
+        let timings = record.answer.timings?;
+        let written = timings.written_at?.timestamp_micros() as f64 / 1000.0;
+        let arrived = arrivals[record.index as usize].as_secs_f64() * 1000.0;
+        Some(race_time::Sale { arrived, entered: written - timings.section_ms, written })
+    };
+    race_time::race_ms(&records.iter().filter_map(sale).collect::<Vec<_>>())
+}
+
 impl Measured {
-    pub(crate) fn of(oversold: u32, events: u32, purchase_ms: f64) -> Self {
-        let share_between = Some(wilson(oversold.into(), events.into()));
-        Self { unknown: None, oversold_events: Some(oversold), share_between, purchase_ms: Some(purchase_ms) }
+    pub(crate) fn of(events: &[Stock], oversold_events: u32, purchase_ms: f64, hall_seats: u32) -> Self {
+        Self {
+            unknown: None,
+            oversold_events: Some(oversold_events),
+            share_between: Some(estimate::wilson(oversold_events.into(), events.len() as f64)),
+            purchase_ms: Some(purchase_ms),
+            too_many_per_1000: Some(Estimate::of(events, 1000)),
+            too_many_in_hall: Some(Estimate::of(events, hall_seats)),
+            race_ms: None,
+        }
     }
 
     pub(crate) fn unknown(why: String) -> Self {
@@ -156,18 +209,9 @@ impl Measured {
     }
 }
 
-/// Returns Wilson's interval of 95 % for a share. Unlike the usual formula, it has a width also if the count is 0.
-fn wilson(count: f64, all: f64) -> [f64; 2] {
-    const Z: f64 = 1.96;
-    let middle = count + Z * Z / 2.0;
-    let radius = Z * (count * (all - count) / all + Z * Z / 4.0).sqrt();
-    [middle - radius, middle + radius].map(|end| (end / (all + Z * Z)).clamp(0.0, 1.0))
-}
-
 #[cfg(test)]
 mod tests {
     use buyers::{Answer, Plan, RunId};
-    use ticketing_types::Strategy;
 
     use super::*;
 
@@ -182,20 +226,20 @@ mod tests {
 
     #[test]
     fn only_the_rate_for_one_event_changes_and_the_total_load_is_even() {
-        for (rate, run_s) in [(1, 20), (3, 20), (1000, 20), (1, 10), (30, 10)] {
+        for (rate, run_s) in [(1, 64), (3, 36), (1000, 20), (1, 28), (30, 11)] {
             let sides = load(300).arrivals(rate, run_s as u32, 7);
             let [arrivals, others] =
                 sides.map(|side| side.iter().map(Duration::as_secs_f64).collect::<Vec<_>>());
             assert_eq!([arrivals.len(), others.len()], [50 * run_s; 2], "rate {rate}");
             let is_same =
-                |(at, other): (&f64, &f64)| ((other - at).rem_euclid(run_s as f64) - 0.1).abs() < 1e-6;
+                |(at, other): (&f64, &f64)| ((other - at).rem_euclid(run_s as f64) - 0.25).abs() < 1e-6;
             assert!(arrivals.iter().zip(&others).all(is_same), "both sides get the same buyers");
             for second in 0..run_s {
                 let count = arrivals.iter().chain(&others).filter(|at| **at as usize == second).count();
                 assert!((60..=140).contains(&count), "rate {rate}: {count} buyers in second {second}");
             }
-            // Ten random moments in a time of 10/rate are on average 10/11/rate apart.
-            let (events, mut gaps) = (arrivals.len() / 10, Vec::new());
+            // 25 random moments in a time of 24/rate are on average 24/26/rate apart.
+            let (events, mut gaps) = (arrivals.len() / 25, Vec::new());
             for event in 0..events {
                 let opens = (event * run_s) as f64 / events as f64;
                 let since = arrivals
@@ -244,9 +288,11 @@ mod tests {
     }
 
     #[test]
-    fn the_uncertainty_is_that_of_published_tables() {
-        let percent = |count, all| wilson(count, all).map(|end| (end * 1000.0).round() / 10.0);
-        assert_eq!([percent(0.0, 100.0), percent(50.0, 100.0)], [[0.0, 3.7], [40.4, 59.6]]);
-        assert_eq!(percent(10.0, 10.0), [72.2, 100.0]);
+    fn the_low_rates_get_most_of_the_sales() {
+        let [arrivals, _] = load(300).arrivals(1, seconds(1, false), 1);
+        assert!(arrivals.len() as u32 / BUYERS * SEATS >= 2500);
+        let rounds = |is_quick| [1, 3, 10, 30, 100, 1000].map(|rate| seconds(rate, is_quick));
+        assert_eq!([rounds(false), rounds(true)], [[64, 36, 20, 11, 6, 5], [28, 16, 8, 5, 4, 4]]);
+        assert_eq!(load(0).arrivals(1000, 4, 1)[0].len() as u32, BUYERS, "a slow shop still gets an event");
     }
 }

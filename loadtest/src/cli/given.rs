@@ -3,7 +3,7 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
 
-/// Which flags of `loadtest sale` come from the command line or from a variable.
+/// Which flags come from the command line or from a variable.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Given {

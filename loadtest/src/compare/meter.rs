@@ -6,6 +6,8 @@ use buyers::{Phase, Progress, RoundReport};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use kit_output::{errln, out};
 
+use crate::conclusion::State;
+
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) struct Meter(ProgressBar);
@@ -38,7 +40,7 @@ impl Meter {
                     Phase::Burst => format!("{label}: {} of {} answered", now.answered, now.expected),
                     Phase::Storm => format!("{label}: retry storm"),
                     Phase::Preparing => label.to_owned(),
-                    Phase::Resting | Phase::Checking | Phase::Done => format!("{label}: audit"),
+                    Phase::Resting | Phase::Checking | Phase::Done => format!("{label}: counting"),
                 });
                 tokio::time::sleep(REDRAW_EVERY).await;
             }
@@ -54,7 +56,8 @@ impl Meter {
         self.0.inc(1);
         if let Some(report) = report.filter(|_| self.0.is_hidden()) {
             let seconds = report.wall_ms / 1000.0;
-            errln!("{round} {setting:<14} {seconds:5.1} s  {}: {}", report.verdict, report.reason);
+            let verdict = State::from(report.verdict).name();
+            errln!("{round} {setting:<14} {seconds:5.1} s  {verdict}: {}", report.reason);
         }
     }
 

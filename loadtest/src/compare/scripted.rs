@@ -1,12 +1,13 @@
 //! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created or bought from.
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
-//! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found.
+//! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found, and `story` says it in words.
 //!
 //! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
 
 mod answers;
 mod events;
+mod story;
 mod traffic;
 mod verdict;
 
@@ -52,6 +53,13 @@ struct Run {
     result: Option<Conclusion>,
 }
 
+impl Run {
+    /// Returns the verdict for people, which is that of the last check: the audit.
+    fn state(&self) -> State {
+        self.checks.last().map_or(self.verdict.into(), |audit| audit.verdict)
+    }
+}
+
 pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
     ensure!(script.is_file(), "cannot read {}: a script is a file", script.display());
     ensure!(
@@ -74,7 +82,6 @@ async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Cla
         strategies.rotate_left(1);
     }
     runs.sort_by_key(|run| args.strategies.iter().position(|&strategy| strategy == run.strategy));
-    out!("\n{}", table(&runs));
     let money = match args.charge_strategy {
         Some(strategy) => format!("All runs have the charge strategy {strategy}."),
         None => {
@@ -83,12 +90,14 @@ async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Cla
                 .to_owned()
         }
     };
-    out!("{}", report::wrap(&money, 0));
 
     let side =
         |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
-    let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
+    let mut conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
+    let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
+    conclusion.story = Some(story::story(&verdicts, args.typed.line_of("compare")));
+    out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     runs.iter_mut().for_each(|run| run.result = Some(result.clone()));
     claim.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
@@ -228,19 +237,19 @@ async fn play(
 
 fn table(runs: &[Run]) -> String {
     let mut table = service_kit::table_of_numbers(
-        ["verdict", "strategy", "seats", "sold", "oversold", "charged twice", "script"],
+        ["verdict", "strategy", "seats", "sold", "oversold", "charged twice", "thresholds"],
         2,
     );
     let mut notes = String::new();
     for run in runs {
-        let mut row = vec![run.verdict.name().to_owned(), run.strategy.to_string()];
+        let mut row = vec![run.state().name().to_owned(), run.strategy.to_string()];
         if run.verdict != StrategyVerdict::Skipped {
             let seats = run.audits.iter().map(|audit| audit.capacity).sum();
             let counts = run.added.map(|added| [seats, added.sold, added.oversold, added.double_charged]);
             row.extend(
                 counts.map_or(["?"; 4].map(str::to_owned), |counts| counts.map(|count| count.to_string())),
             );
-            row.push(if run.script_passed { "passed" } else { "failed" }.to_owned());
+            row.push(if run.script_passed { "met" } else { "missed" }.to_owned());
         }
         table.add_row(row);
         notes.extend(run.notes.iter().map(|note| report::wrap(&format!("{}: {note}", run.strategy), 2)));

@@ -10,11 +10,7 @@ use futures::future::join_all;
 
 use super::rounds::{Rounds, Side, why_unavailable};
 use crate::attack;
-use crate::traffic::{BUYERS, Curve, Load, Point};
-
-/// The length of a round, and of one with `--quick`.
-const SECONDS: u32 = 20;
-const QUICK_SECONDS: u32 = 10;
+use crate::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
 
 /// The clients that find the full speed of the shop, and their time.
 const CLIENTS: u32 = 16;
@@ -43,7 +39,11 @@ impl Rounds<'_> {
             let round = self.send_rate([none, raft], rate, load, &progress);
             points.push(self.meter.during(&label, &progress, round).await?);
         }
-        Ok(Some(Curve { load: load.buyers_per_s, points }))
+        Ok(Some(Curve { load: load.buyers_per_s, seats: SEATS, hall_seats: self.hall_seats(), points }))
+    }
+
+    fn hall_seats(&self) -> u32 {
+        if self.args.given.capacity { self.args.capacity } else { HALL_SEATS }
     }
 
     async fn send_rate(
@@ -55,7 +55,7 @@ impl Rounds<'_> {
     ) -> anyhow::Result<Point> {
         // 1. Create the events of both sides.
         let (shop, seed) = (self.shop, self.args.seed);
-        let arrivals = load.arrivals(rate, if self.args.quick { QUICK_SECONDS } else { SECONDS }, seed);
+        let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
         let (buyers, events) = (arrivals[0].len() as u32, arrivals[0].len() as u32 / BUYERS);
         let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..anew(&side.plan) });
         let mut schedule = Vec::new();
@@ -78,7 +78,7 @@ impl Rounds<'_> {
             let evidence = Evidence::gather(shop, plan, burst, None, Vec::new(), progress).await;
             let report = judge::round(&evidence);
             self.meter.count(&format!("rate {rate:>4}"), side.setting, Some(&report));
-            measured.push(load.measure(times, &evidence, &report));
+            measured.push(load.measure(times, &evidence, &report, self.hall_seats()));
             side.rounds.push(report);
         }
         let (raft, none) = (measured.remove(1), measured.remove(0));

@@ -2,7 +2,8 @@
 
 use askama::Template;
 
-use super::{Check, Conclusion, Kind, State};
+use super::{Check, Conclusion, Kind, State, Story};
+use crate::wrap::wrap;
 
 /// The top of each HTML report. It brings its own style, because it is the whole page of a run without figures.
 #[derive(Template)]
@@ -25,14 +26,27 @@ impl Conclusion {
         format!("{}{}\n", lines.collect::<String>(), self.result())
     }
 
+    /// Returns the story for a terminal. Its command stays on one line, so that it can be copied.
+    pub(crate) fn story_text(&self) -> String {
+        let Some(Story { happened, why, next }) = &self.story else { return String::new() };
+        let sentences: String = [happened].into_iter().chain(why).map(|text| wrap(text, 0)).collect();
+        format!("{sentences}{}:\n  {}\n", next.purpose, next.command)
+    }
+
     /// Returns the result in one line.
     pub(crate) fn result(&self) -> String {
         format!("Result: {}. {}", self.headline(), self.reason)
     }
 
-    /// Returns the result, and the checks in the form of goose's table of thresholds.
+    /// Returns the story, the result, and the checks in the form of goose's table of thresholds.
     pub(crate) fn markdown(&self) -> String {
-        let mut text = format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
+        let mut text = String::new();
+        if let Some(Story { happened, why, next }) = &self.story {
+            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&why.join(" ")));
+            // An indented block needs no escapes.
+            text += &format!("{}:\n\n    {}\n\n", next.purpose, next.command.replace('\n', "\n    "));
+        }
+        text += &format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
         if !self.checks.is_empty() {
             text += "\n## Thresholds\n\n| Rule | Observed | Result |\n| ---- | -------: | ------ |\n";
         }

@@ -28,6 +28,9 @@ pub(crate) struct Interval {
     /// The tickets in all answers of a sale until the end of the interval, and how many of them have no seat.
     pub(crate) tickets: u64,
     pub(crate) oversold: u64,
+    /// The median time of a sale's answers with a ticket, and of those that say "sold out".
+    pub(crate) ticket_p50_ms: Option<f64>,
+    pub(crate) sold_out_p50_ms: Option<f64>,
 }
 
 /// A request that has ended.
@@ -63,6 +66,28 @@ impl Course {
             }
         }
         course
+    }
+
+    /// Adds the times of a sale's tickets and of its answers "sold out". Each has the second of its answer, and its
+    /// milliseconds.
+    pub(crate) fn add_times_of_sale(
+        &mut self,
+        tickets: impl Iterator<Item = (f64, f64)>,
+        sold_out: impl Iterator<Item = (f64, f64)>,
+    ) {
+        let medians = self.medians(tickets).into_iter().zip(self.medians(sold_out));
+        for (interval, (ticket_ms, sold_out_ms)) in self.intervals.iter_mut().zip(medians) {
+            interval.ticket_p50_ms = ticket_ms;
+            interval.sold_out_p50_ms = sold_out_ms;
+        }
+    }
+
+    fn medians(&self, answers: impl Iterator<Item = (f64, f64)>) -> Vec<Option<f64>> {
+        let mut times = vec![Vec::new(); self.intervals.len()];
+        for (at_s, ms) in answers {
+            times[self.position(at_s)].push(ms);
+        }
+        times.iter_mut().map(|times| goose_k6::percentile(times, 50.0)).collect()
     }
 
     /// Returns the interval that has this moment. The end of the run belongs to the last one.

@@ -4,6 +4,11 @@ use ticketing_types::plural;
 
 use super::{Figures, Requests, Tickets};
 
+pub(crate) const TIME_TO_TICKET: &str = "time to a ticket";
+pub(crate) const TIME_TO_SOLD_OUT: &str = "time to \"sold out\"";
+/// The room for the name of a figure in a terminal.
+pub(crate) const LABEL_WIDTH: usize = TIME_TO_SOLD_OUT.len() + 2;
+
 /// A column of a table of requests: its head, its value, and how that is written.
 pub(crate) type Column = (&'static str, fn(&Requests) -> Option<f64>, fn(f64) -> String);
 
@@ -26,23 +31,34 @@ pub(crate) fn time(value: f64) -> String {
 }
 
 impl Figures {
-    /// Returns the main figures, each with its name.
+    /// Returns the speed, the times and the errors, each with its name.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
         let total = &self.total;
-        let of_sale =
-            self.tickets.map(|it| [("tickets", it.in_words()), ("last seats", it.contests_in_words())]);
-        let mut lines: Vec<_> = of_sale.into_iter().flatten().collect();
+        let mut lines = Vec::new();
         // With --no-metrics, goose counts nothing.
         if total.count == 0 && self.tickets.is_some() {
             return lines;
         }
         let seconds = if self.seconds < 1.0 { format!("{:.3}", self.seconds) } else { time(self.seconds) };
         let requests = format!("{} in {seconds} s, {} per second", total.count, rate(total.per_s));
-        lines.push((if self.tickets.is_some() { "purchases" } else { "requests" }, requests));
-        lines.extend(total.ms.map(|ms| {
+        match self.tickets {
+            Some(tickets) => {
+                lines.push(("purchases", format!("{requests}; {} × \"sold out\"", tickets.sold_out)))
+            }
+            None => lines.push(("requests", requests)),
+        }
+        // One time for all answers would make the lock look fast, because it answers "sold out" more often.
+        let times = match self.tickets {
+            Some(Tickets { ticket_ms, sold_out_ms, .. }) if ticket_ms.or(sold_out_ms).is_some() => {
+                vec![(TIME_TO_TICKET, ticket_ms), (TIME_TO_SOLD_OUT, sold_out_ms)]
+            }
+            _ => vec![("response time", total.ms)],
+        };
+        for (name, ms) in times {
+            let Some(ms) = ms else { continue };
             let [p50, p95, p99, max] = [ms.p50, ms.p95, ms.p99, ms.max].map(time);
-            ("response time", format!("median {p50} ms, p95 {p95} ms, p99 {p99} ms, max {max} ms"))
-        }));
+            lines.push((name, format!("median {p50} ms, p95 {p95} ms, p99 {p99} ms, max {max} ms")));
+        }
         let usual = total.causes.iter().max_by_key(|(_, count)| **count);
         let usual = match usual {
             None => String::new(),
@@ -62,17 +78,11 @@ impl Figures {
 }
 
 impl Tickets {
-    /// Says how much the sale has tested.
-    fn contests_in_words(&self) -> String {
-        format!("buyers have competed for {} of {}", self.contested, self.events)
-    }
-
-    fn in_words(&self) -> String {
+    pub(crate) fn in_words(&self) -> String {
         let seats = plural(self.seats, "seat");
-        let Some((sold, oversold)) = self.sold.zip(self.oversold) else {
-            return format!("unknown, for {seats}: the audit could not count");
-        };
-        let oversold = if oversold == 0 { "none".to_owned() } else { oversold.to_string() };
-        format!("{sold} for {seats}, {oversold} oversold; {} × \"sold out\"", self.sold_out)
+        match self.sold.zip(self.oversold) {
+            Some((sold, oversold)) => format!("{sold} for {seats}, {oversold} oversold"),
+            None => format!("unknown, for {seats}: the audit could not count"),
+        }
     }
 }

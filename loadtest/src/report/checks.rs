@@ -1,18 +1,21 @@
 //! Concludes a comparison: one check for each experiment, and one for each side that `--max-p99-ms` limits.
 
 use super::comparison::{Comparison, ExperimentReport, SideReport};
+use crate::cli::CommandLine;
 use crate::conclusion::{Check, Conclusion, State};
 use crate::experiment::Experiment;
 
 impl Comparison {
-    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>) -> Conclusion {
+    /// `line` is the command of this run.
+    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, line: CommandLine) -> Conclusion {
         let mut checks = max_p99_ms.map(|max_ms| self.latencies(max_ms)).unwrap_or_default();
         checks.extend(self.experiments.iter().map(|experiment| {
             let finding = experiment.finding();
             Check::audit(experiment.name.name(), finding.outcome, finding.short)
         }));
         let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
-        Conclusion::of_shop(&sides.map(|side| side.result.clone()).collect::<Vec<_>>(), checks)
+        let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
+        Conclusion { story: Some(self.story(line)), ..Conclusion::of_shop(&sides, checks) }
     }
 
     fn latencies(&self, max_ms: f64) -> Vec<Check> {

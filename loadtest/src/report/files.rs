@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::comparison::Comparison;
 use super::html;
 use crate::claim::{self, Format, ReportFile};
+use crate::cli::Typed;
 use crate::conclusion::Conclusion;
 
 /// The content of `report.json`.
@@ -21,7 +22,8 @@ struct Report<'a> {
 
 /// Writes both files of a comparison without thresholds, and names them on the standard error.
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
-    let (files, conclusion) = (files(folder), comparison.conclude(None));
+    let files = files(folder);
+    let conclusion = comparison.conclude(None, Typed::default().line_of("compare"));
     claim::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
     files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
     Ok(())

@@ -3,11 +3,10 @@
 //! An answer is made from the cells of the summary. It teaches the lesson of its experiment only if this run has shown it: damage
 //! without the protection, and none with it. Otherwise it lists what each side has done.
 
-use buyers::{RoundReport, StrategyVerdict};
+use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
 
-use super::comparison::{ExperimentReport, SideReport};
-use super::text::wrap;
+use super::comparison::ExperimentReport;
 use crate::conclusion::State;
 use crate::experiment::Experiment;
 
@@ -24,30 +23,8 @@ pub(super) struct Finding {
     pub(super) outcome: State,
     /// The answer to the question, for the page.
     pub(super) answer: String,
-    /// The same in a few words, for the terminal.
+    /// The same in a few words, for the check of the experiment.
     pub(super) short: String,
-}
-
-/// Returns one line for an experiment. Below it follows why a side has failed, is unknown or was left out.
-pub(crate) fn line(report: &ExperimentReport) -> String {
-    const OUTCOME: usize = "untested  ".len();
-    const NAME: usize = "delivered-twice  ".len();
-    let Finding { outcome, short, .. } = report.finding();
-    let outcome = outcome.name();
-    let mut text = wrap(&format!("{outcome:OUTCOME$}{:NAME$}{short}", report.name.name()), OUTCOME + NAME);
-    let needs_reason = |side: &&SideReport| {
-        matches!(
-            side.result.verdict,
-            StrategyVerdict::Fail | StrategyVerdict::Unknown | StrategyVerdict::Skipped
-        ) || side.result.rounds.iter().any(|round| round.unserved > 0)
-    };
-    let sides: Vec<_> = report.sides.iter().filter(needs_reason).collect();
-    for same in sides.chunk_by(|a, b| a.result.reason == b.result.reason) {
-        let names: Vec<_> = same.iter().map(|side| side.setting).collect();
-        text +=
-            &wrap(&format!("{:OUTCOME$}{}: {}", "", names.join(", "), same[0].result.reason), OUTCOME + 2);
-    }
-    text
 }
 
 impl Experiment {
@@ -93,15 +70,6 @@ impl Experiment {
             }
         }
     }
-
-    /// Returns a verdict for people. A lost reply is not a race, but scripts know its damage under that name.
-    pub(super) fn verdict_in_words(self, verdict: StrategyVerdict) -> &'static str {
-        match (self, verdict) {
-            (Self::LostReply, StrategyVerdict::RaceReproduced) => "damage",
-            (Self::LostReply, StrategyVerdict::RaceNotReproduced) => "no damage",
-            _ => verdict.name(),
-        }
-    }
 }
 
 impl ExperimentReport {
@@ -138,6 +106,12 @@ impl ExperimentReport {
             short += &format!("; {}", served(round));
         }
         Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
+    }
+
+    /// Says how long the sales paused when the leader failed, and whether all buyers were served.
+    pub(super) fn course_of_failover(&self) -> Option<String> {
+        let round = self.sides.first()?.result.rounds.first()?;
+        Some(format!("sales paused for {:.1} s; {}", self.longest_pause_s()?, served(round)))
     }
 
     /// Returns the short and the long form of the lesson, if this run has shown it.
@@ -183,7 +157,7 @@ impl ExperimentReport {
             Experiment::LeaderFails => {
                 let (seconds, served) = (self.longest_pause_s()?, served(protected.result.rounds.first()?));
                 return Some((
-                    format!("sales paused for {seconds:.1} s; {served}"),
+                    self.course_of_failover()?,
                     format!(
                         "Yes, after a pause of {seconds:.1} seconds. No seat was oversold, and {served}."
                     ),

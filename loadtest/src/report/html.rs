@@ -11,8 +11,7 @@ use askama::Template;
 
 use self::bars::Chart;
 use self::plots::Plot;
-use super::comparison::Comparison;
-use super::curve::WHY_IT_RISES;
+use super::comparison::{Comparison, ExperimentReport};
 use super::summary::Summary;
 use super::timeline::Timeline;
 use crate::conclusion::{Conclusion, Kind, State};
@@ -23,6 +22,8 @@ use crate::experiment::Experiment;
 struct Page<'a> {
     comparison: &'a Comparison,
     banner: String,
+    /// In the order of the table.
+    experiments: Vec<&'a ExperimentReport>,
     summary: Summary,
     sold: Chart,
     lock_price: Chart,
@@ -33,8 +34,11 @@ struct Page<'a> {
 /// Returns the page.
 pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let ran: Vec<_> = comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
+    let mut experiments: Vec<_> = comparison.experiments.iter().collect();
+    experiments.sort_by_key(|it| (it.name == Experiment::Traffic, !it.name.is_about_seats()));
     let page = Page {
         comparison,
+        experiments,
         // Each experiment has its own section, so the banner names only those that prevent a pass.
         banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
         summary: Summary::of(&comparison.experiments),
@@ -51,7 +55,7 @@ fn style_of(words: &str) -> &'static str {
     match words {
         "0" | "pass" => "good",
         "–" => "",
-        "damage" | "race reproduced" => "bad",
+        "damage" => "bad",
         _ if words.ends_with("fail") || words.starts_with(|c: char| c.is_ascii_digit()) => "bad",
         _ => "open",
     }

@@ -31,9 +31,7 @@ impl RunReport<'_> {
         let mut text = format!("# {}\n\n{}", markdown_cell(&figures.title), self.conclusion.markdown());
         text.extend(self.notes.map(|notes| format!("\nNotes: {}\n", markdown_cell(notes))));
         text += "\n## Summary\n\n";
-        text.extend(
-            figures.lines().iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))),
-        );
+        text.extend(self.lines().iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))));
         text += &format!("\n{}\n", markdown_cell(&figures.settings));
 
         text += &self.numbers("Request Metrics", &REQUESTS);

@@ -19,6 +19,11 @@ impl Profiles {
     pub fn with_shop(shop: String) -> Self {
         Self { shop, loadtest: profile::NAME }
     }
+
+    /// Whether the shop is so much slower than a release that its times would mislead.
+    pub(crate) fn is_slow_shop(&self) -> bool {
+        self.shop == "debug"
+    }
 }
 
 impl fmt::Display for Profiles {

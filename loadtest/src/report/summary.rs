@@ -11,9 +11,10 @@ use service_kit::table_of_numbers;
 use ticketing_types::audit::Verdict;
 
 use super::comparison::{ExperimentReport, SideReport};
-use super::text::{NOT_RUN, WIDTH, range, refused, wrap};
+use super::text::{NOT_RUN, range, refused};
 use crate::experiment::Experiment;
 use crate::traffic::Curve;
+use crate::wrap::{WIDTH, wrap};
 
 /// The strategies that have a column.
 const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
@@ -85,13 +86,14 @@ impl Summary {
     }
 }
 
-/// Returns the table of `traffic`, the notes, and then the main table, for a screen of 80 columns.
+/// Returns the table of `traffic`, the main table, and its notes, for a screen of 80 columns.
 pub fn summary(experiments: &[ExperimentReport]) -> String {
     let Summary { groups, notes } = Summary::of(experiments);
     let curves = experiments.iter().filter_map(|experiment| experiment.traffic.as_ref().map(Curve::text));
-    let notes: String = curves.chain(notes.iter().map(|note| wrap(note, 2))).collect();
+    let curves: String = curves.collect();
+    let notes: String = notes.iter().map(|note| wrap(note, 2)).collect();
     if groups.is_empty() {
-        return notes;
+        return curves + &notes;
     }
     let heads = ["\nexperiment", "\nservice", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
     let mut table = table_of_numbers(heads, 2);
@@ -105,7 +107,7 @@ pub fn summary(experiments: &[ExperimentReport]) -> String {
             );
         }
     }
-    format!("{notes}\n{}\n", table.trim_fmt())
+    format!("{curves}\n{}\n{notes}", table.trim_fmt())
 }
 
 impl ExperimentReport {
@@ -191,7 +193,7 @@ impl ExperimentReport {
         let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();
         (!sides.is_empty()).then(|| {
             format!(
-                "race reproduced ({}): with \"{}\", the race did another kind of damage, which this summary does not \
+                "damage ({}): with \"{}\", the race did another kind of damage, which this summary does not \
                  count. The section \"{}\" of the report names it.",
                 self.scenario,
                 sides.join("\" and \""),

@@ -6,8 +6,10 @@ use service_kit::table_of_numbers;
 use ticketing_types::Strategy;
 
 use super::comparison::ExperimentReport;
-use super::text::{range, refused, wrap};
+use super::text::{range, refused};
+use crate::conclusion::State;
 use crate::experiment::Experiment;
+use crate::wrap::wrap;
 
 /// A column of counts: its head, and its number in a round.
 type Count = (&'static str, fn(&RoundReport) -> i64);
@@ -28,22 +30,13 @@ const COUNTS: [Count; 6] = [
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
 pub fn experiment(report: &ExperimentReport) -> String {
-    section(report, StrategyVerdict::name)
-}
-
-/// Like [`experiment`], with the verdicts for people in place of those for scripts.
-pub(crate) fn details(report: &ExperimentReport) -> String {
-    section(report, |verdict| report.name.verdict_in_words(verdict))
-}
-
-fn section(report: &ExperimentReport, verdict: impl Fn(StrategyVerdict) -> &'static str) -> String {
     let sides: Vec<_> = report.sides.iter().map(|side| (side.setting, &side.result)).collect();
     let mut results = match report.name {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        Experiment::LostReply => counts("payment key", &sides, verdict),
-        _ => counts("lock", &sides, verdict),
+        Experiment::LostReply => counts("payment key", &sides),
+        _ => counts("lock", &sides),
     };
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
         results += &wrap(&format!("longest pause: {seconds:.1} s; {election}"), 2);
@@ -54,29 +47,19 @@ fn section(report: &ExperimentReport, verdict: impl Fn(StrategyVerdict) -> &'sta
 /// Returns the counts of each strategy, the reasons of the verdicts, and the speeds.
 pub fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
-    format!(
-        "{}\n{}{}",
-        counts("strategy", &sides, StrategyVerdict::name),
-        speeds(strategies),
-        ratios(strategies)
-    )
+    format!("{}\n{}{}", counts("strategy", &sides), speeds(strategies), ratios(strategies))
 }
 
-/// Returns the counts of a sale with this verdict, and with the details also its speeds.
-pub(crate) fn audit_of_sale(audit: &StrategyReport, verdict: &'static str, has_details: bool) -> String {
-    let counts = counts("strategy", &[(audit.name.name(), audit)], |_| verdict);
-    if has_details { format!("{counts}\n{}", speeds(std::slice::from_ref(audit))) } else { counts }
+/// Returns the counts and the speeds of a sale.
+pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
+    format!("{}\n{}", counts("strategy", &[(audit.name.name(), audit)]), speeds(std::slice::from_ref(audit)))
 }
 
-fn counts(
-    setting: &str,
-    sides: &[(&str, &StrategyReport)],
-    verdict: impl Fn(StrategyVerdict) -> &'static str,
-) -> String {
+fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
     let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head)).map(two_lines);
     let (mut table, mut reasons) = (table_of_numbers(heads, 2), String::new());
     for (name, report) in sides {
-        let mut row = vec![verdict(report.verdict).to_owned(), name.to_string()];
+        let mut row = vec![State::from(report.verdict).name().to_owned(), name.to_string()];
         if report.verdict != StrategyVerdict::Skipped {
             let is_counted = report.rounds.iter().all(RoundReport::is_counted);
             row.extend(COUNTS.iter().enumerate().map(|(at, (_, of))| {
@@ -147,7 +130,7 @@ fn ratios(strategies: &[StrategyReport]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::text::WIDTH;
+    use crate::wrap::WIDTH;
 
     fn report(name: Strategy, purchases_per_s: f64) -> StrategyReport {
         let reason =
@@ -168,9 +151,9 @@ mod tests {
             [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
-        assert!(table.contains("\nrace not reproduced  raft-unfenced     0 "), "{table}");
+        assert!(table.contains("\nuntested  raft-unfenced     0 "), "{table}");
         assert!(table.contains(" 1234   12.3       0.8\n"), "{table}");
-        assert!(table.contains("\nskipped              raft\n"), "{table}");
+        assert!(table.contains("\nskipped   raft\n"), "{table}");
         assert!(table.contains("\nraft: this shop has no Redis"), "{table}");
     }
 

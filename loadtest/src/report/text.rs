@@ -1,21 +1,9 @@
-//! The cells and the lines that the details and the summary both need.
+//! The cells that the details and the summary both need.
 
 use buyers::StrategyReport;
-use textwrap::{Options, WordSplitter};
-
-/// The width of the terminal.
-pub(super) const WIDTH: usize = 80;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
-
-/// Breaks a text between words, and indents all lines except the first.
-pub fn wrap(text: &str, indent: usize) -> String {
-    let indent = " ".repeat(indent);
-    // Flags and URLs stay whole, so that they can be copied.
-    let options = Options::new(WIDTH).break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(text, options.subsequent_indent(&indent)) + "\n"
-}
 
 /// Returns the lowest and the highest value.
 pub(super) fn range(values: impl Iterator<Item = i64> + Clone) -> String {

@@ -6,7 +6,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use buyers::{Answer, Plan};
+use buyers::Plan;
 use tokio::sync::oneshot;
 
 pub(super) struct Buyers {
@@ -14,6 +14,13 @@ pub(super) struct Buyers {
     /// How long the buyer of a last seat waits for a rival.
     wait_max: Duration,
     state: Mutex<State>,
+}
+
+pub(super) struct Buyer {
+    /// The number of this buyer in the plan.
+    pub(super) number: u32,
+    /// Whether this buyer has waited for a rival.
+    pub(super) has_waited: bool,
 }
 
 struct State {
@@ -37,19 +44,19 @@ impl Buyers {
         Self { capacity: plan.capacity, wait_max, state: Mutex::new(state) }
     }
 
-    /// Returns the number of the next buyer in the plan, when this buyer may send.
-    pub(super) async fn next(&self) -> u32 {
-        let (buyer, rival) = self.arrive();
-        if let Some(rival) = rival {
-            let _ = tokio::time::timeout(self.wait_max, rival).await;
-        }
-        buyer
+    /// Returns the next buyer, when this buyer may send.
+    pub(super) async fn next(&self) -> Buyer {
+        let (number, rival) = self.arrive();
+        let Some(rival) = rival else { return Buyer { number, has_waited: false } };
+        let _ = tokio::time::timeout(self.wait_max, rival).await;
+        Buyer { number, has_waited: true }
     }
 
-    pub(super) fn answered(&self, buyer: u32, answer: &Answer) {
+    /// Notes how many tickets a buyer has got. A double click can give two.
+    pub(super) fn answered(&self, buyer: u32, tickets: u32) {
         let events = &mut self.state().events;
         let at = buyer as usize % events.len();
-        events[at].takers -= u32::from(!answer.is_completed());
+        events[at].takers = events[at].takers - 1 + tickets;
     }
 
     /// Returns the number of a new buyer. The buyer of a last seat also gets the signal that its rival has come.
@@ -110,7 +117,7 @@ mod tests {
         let buyers = buyers(2, 1);
         let (first, _) = buyers.arrive();
         assert_eq!(buyers.arrive().0 % 2, 1);
-        buyers.answered(first, &Answer::parse(503, false, Some(1), b""));
+        buyers.answered(first, 0);
         assert!(matches!(buyers.arrive(), (2, Some(_))));
     }
 }

@@ -7,34 +7,36 @@
 
 use std::time::Duration;
 
+use buyers::Answer;
 use buyers::stats::Percentiles;
 use console::{Term, style, truncate_str};
 use goose::config::GooseConfiguration;
 use kit_output::errln;
 use ticketing_types::plural;
 
+use super::schedule::Schedule;
 use super::selling::Selling;
 use super::tally::Tally;
-use crate::figures::time;
+use crate::attack::is_sale;
+use crate::figures::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 const LOG_EVERY_S: u64 = 5;
 /// The speed and the response times are those of the last seconds.
 const RECENT_S: f64 = 3.0;
 
-const LOG_NOTE: &str = "the next lines are counted from the answers; the audit follows";
+const LOG_NOTE: &str =
+    "the next lines are counted from the answers; the shop's records are counted at the end";
 
 /// The lines, the empty one above them, and one for the command.
-const ROWS_NEEDED: u16 = 10;
-const LABEL_WIDTH: usize = "response time  ".len();
+const ROWS_NEEDED: u16 = 12;
 const ERASE_BELOW: &str = "\r\x1b[J";
 /// A line that wraps during a resize would move the cursor.
 const WRAP_OFF_AND_ON: [&str; 2] = ["\x1b[?7l", "\x1b[?7h"];
 
 pub(super) struct Live<'a> {
     sale: &'a Selling,
-    /// How long the sale is planned to take.
-    planned: Option<Duration>,
+    schedule: &'a Schedule,
     terminal: Option<Term>,
     is_quiet: bool,
     is_drawn: bool,
@@ -46,12 +48,13 @@ struct Now {
     elapsed: Duration,
     users: usize,
     per_s: f64,
-    ms: Option<Percentiles>,
+    ticket_ms: Option<Percentiles>,
+    sold_out_ms: Option<Percentiles>,
 }
 
 impl<'a> Live<'a> {
     /// Call it before the outputs are redirected for goose: it looks at the real one.
-    pub(super) fn new(sale: &'a Selling, config: &GooseConfiguration, planned: Option<Duration>) -> Self {
+    pub(super) fn new(sale: &'a Selling, config: &GooseConfiguration, schedule: &'a Schedule) -> Self {
         // The library looks at the terminal and at NO_COLOR only once.
         console::colors_enabled_stderr();
         let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stderr());
@@ -61,7 +64,7 @@ impl<'a> Live<'a> {
         let terminal = (can_draw && is_alone).then_some(terminal);
         Self {
             sale,
-            planned,
+            schedule,
             terminal,
             is_quiet: config.quiet > 0,
             is_drawn: false,
@@ -79,7 +82,7 @@ impl<'a> Live<'a> {
             never = self.show() => never,
         };
         if let Some(now) = self.now().filter(|_| self.is_drawn) {
-            self.draw(&now, "The sale has ended, and the audit is counting.");
+            self.draw(&now, "The sale has ended. Counting the tickets in the shop's records.");
         }
         result
     }
@@ -90,13 +93,13 @@ impl<'a> Live<'a> {
             tokio::time::sleep(DRAW_EVERY).await;
             let Some(now) = self.now() else { continue };
             if self.terminal.as_ref().is_some_and(|terminal| terminal.size().0 >= ROWS_NEEDED) {
-                self.draw(&now, "Counted from the answers; the audit follows. Ctrl-C ends the sale early.");
+                self.draw(&now, "Counted from the answers so far. Ctrl-C ends the sale early.");
                 continue;
             }
             self.erase();
             let period = now.elapsed.as_secs() / LOG_EVERY_S;
             match logged.replace(period) {
-                None => errln!("the sale has begun; Ctrl-C ends it early\n{LOG_NOTE}"),
+                None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.arrival()),
                 Some(last) if last < period => errln!("{}", self.line(&now)),
                 Some(_) => {}
             }
@@ -111,15 +114,34 @@ impl<'a> Live<'a> {
         let recent_s = elapsed.as_secs_f64().min(RECENT_S);
         let since_ms = (elapsed.as_secs_f64() - recent_s) * 1000.0;
         let recent = &records[records.partition_point(|record| record.answered_ms() < since_ms)..];
-        let ms = (!recent.is_empty()).then(|| Percentiles::of(recent.iter().map(|record| record.latency_ms)));
-        Some(Now { elapsed, users, per_s: recent.len() as f64 / recent_s.max(1.0), ms })
+        let times_of = |is_wanted: fn(&Answer) -> bool| {
+            let times: Vec<_> =
+                recent.iter().filter(|it| is_wanted(&it.answer)).map(|it| it.latency_ms).collect();
+            (!times.is_empty()).then(|| Percentiles::of(times))
+        };
+        let per_s = recent.len() as f64 / recent_s.max(1.0);
+        Some(Now {
+            elapsed,
+            users,
+            per_s,
+            ticket_ms: times_of(is_sale),
+            sold_out_ms: times_of(Answer::is_sold_out),
+        })
     }
 
     fn line(&self, now: &Now) -> String {
-        let Tally { tickets, oversold, errors, .. } = self.tally;
-        let median = now.ms.map_or("no answers".to_owned(), |ms| format!("median {} ms", time(ms.p50)));
+        let Tally { tickets, oversold, double_charged, errors, .. } = self.tally;
+        let cards = if self.sale.double_clicks > 0 {
+            format!("{double_charged} charged twice, ")
+        } else {
+            String::new()
+        };
+        let median = |name, ms: Option<Percentiles>| {
+            ms.map(|ms| format!("median {name} {} ms, ", time(ms.p50))).unwrap_or_default()
+        };
+        let medians = median(TIME_TO_TICKET, now.ticket_ms) + &median(TIME_TO_SOLD_OUT, now.sold_out_ms);
         format!(
-            "{}: {}, {} for {}, {oversold} oversold, {:.0} purchases/s, {median}, {}",
+            "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} purchases/s, {medians}{}",
             self.time(now),
             plural(now.users, "buyer"),
             plural(tickets, "ticket"),
@@ -144,7 +166,8 @@ impl<'a> Live<'a> {
     }
 
     fn lines(&self, now: &Now, columns: usize) -> Vec<String> {
-        let (Tally { tickets, oversold, errors, last_error, .. }, seats) = (&self.tally, self.tally.seats());
+        let Tally { tickets, oversold, double_charged, errors, last_error, .. } = &self.tally;
+        let seats = self.tally.seats();
         let alarm = |text: String, is_bad: bool| {
             if is_bad { style(text).for_stderr().red().bold().to_string() } else { text }
         };
@@ -152,23 +175,40 @@ impl<'a> Live<'a> {
         // The bar keeps its length while the number beside it grows.
         let room = columns.saturating_sub(LABEL_WIDTH + 2 * seats_text.len() + 4).min(70);
         let count = alarm(format!("{tickets} for {seats_text}"), *oversold > 0);
-        let times = now.ms.map(|ms| format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)));
+        let times = |ms: Option<Percentiles>| match ms {
+            Some(ms) => format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)),
+            None => format!("no such answer in the last {RECENT_S} s"),
+        };
         let last_error = last_error.as_ref().map(|label| format!(", the last: {}", label.escape_debug()));
-        let rows = [
-            ("time", self.time(now)),
+        let mut rows = vec![
+            ("time", self.time(now) + &self.arrival()),
             ("buyers", now.users.to_string()),
             ("tickets", bar(*tickets, seats, room) + &count),
             ("oversold", alarm(oversold.to_string(), *oversold > 0)),
-            ("purchases", format!("{:.0} per second", now.per_s)),
-            ("response time", times.unwrap_or(format!("no answer in the last {RECENT_S} s"))),
-            ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
         ];
-        rows.map(|(label, text)| format!("{label:LABEL_WIDTH$}{text}")).into()
+        if self.sale.double_clicks > 0 {
+            rows.push(("charged twice", alarm(plural(double_charged, "card"), *double_charged > 0)));
+        }
+        rows.extend([
+            ("purchases", format!("{:.0} per second", now.per_s)),
+            (TIME_TO_TICKET, times(now.ticket_ms)),
+            (TIME_TO_SOLD_OUT, times(now.sold_out_ms)),
+            ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
+        ]);
+        rows.iter().map(|(label, text)| format!("{label:LABEL_WIDTH$}{text}")).collect()
     }
 
     fn time(&self, now: &Now) -> String {
-        let planned = self.planned.map(|time| format!(" of {:.0} s", time.as_secs_f64().ceil()));
+        let planned = self.schedule.time.map(|time| format!(" of {:.0} s", time.as_secs_f64().ceil()));
         format!("{} s{}", now.elapsed.as_secs(), planned.unwrap_or_default())
+    }
+
+    /// Explains why the sale takes longer than its `--run-time`.
+    fn arrival(&self) -> String {
+        match self.schedule.arrival.as_secs_f64().ceil() {
+            0.0 => String::new(),
+            seconds => format!(" (the buyers arrive during the first {seconds} s)"),
+        }
     }
 
     fn erase(&mut self) {

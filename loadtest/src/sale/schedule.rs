@@ -23,6 +23,8 @@ pub(super) struct Schedule {
     pub(super) users_max: u64,
     /// `None` if the sale ends after its iterations, or never.
     pub(super) time: Option<Duration>,
+    /// The time at the beginning in which the users start.
+    pub(super) arrival: Duration,
     /// All buyers, if the sale ends after its iterations.
     pub(super) buyers: Option<usize>,
 }
@@ -34,18 +36,21 @@ impl Schedule {
             let users_max = steps.iter().map(|step| step.0).max().unwrap_or(0);
             let time = Duration::from_millis(steps.iter().map(|step| step.1).sum());
             let ends = steps.last().is_some_and(|step| step.0 == 0);
-            return Ok(Self { users_max, time: ends.then_some(time), buyers: None });
+            let first = steps.first().filter(|step| step.0 > 0);
+            let arrival = Duration::from_millis(first.map_or(0, |step| step.1));
+            return Ok(Self { users_max, time: ends.then_some(time), arrival, buyers: None });
         }
         let users = config.users.unwrap_or(0);
         let number = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|it| *it > 0.0);
         let ramp_s =
             |time, rate| number(time).or(number(rate).map(|rate| users as f64 / rate)).unwrap_or(0.0);
-        let ramps_s = ramp_s(&config.increase_time, &config.increase_rate)
-            + ramp_s(&config.decrease_time, &config.decrease_rate);
+        let arrival_s = ramp_s(&config.increase_time, &config.increase_rate);
+        let ramps_s = arrival_s + ramp_s(&config.decrease_time, &config.decrease_rate);
         Ok(Self {
             users_max: users as u64,
             time: number(&config.run_time)
                 .and_then(|run_s| Duration::try_from_secs_f64(run_s + ramps_s).ok()),
+            arrival: Duration::try_from_secs_f64(arrival_s).unwrap_or_default(),
             buyers: config.iterations.filter(|&n| n > 0).map(|n| n.saturating_mul(users)),
         })
     }

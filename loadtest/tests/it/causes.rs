@@ -145,7 +145,8 @@ async fn a_service_without_a_lock_cluster_is_not_counted_as_a_lock() {
 async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let shop = Programs::start(|_, _, clusters| format!("--lock-urls {}", clusters[0])).await;
     let (status, text) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
-    assert_eq!((status, text.matches(": this shop does not allow faults").count()), (Some(3), 6));
+    let details = text.split_once("The shop cannot run any of these experiments.").unwrap().0;
+    assert_eq!((status, details.matches(": this shop does not allow faults").count()), (Some(3), 6));
     assert!(has_row(&text, "a lock holder is paused inventory – skipped skipped –"), "{text}");
 }
 

@@ -1,7 +1,7 @@
 //! The experiment `traffic`. On a busy machine a rate can be unknown, so these tests look at the counts of the audit.
 
 use crate::toy::{Defect, ToyShop};
-use crate::{for_each_at_once, has_row, loadtest, report};
+use crate::{for_each_at_once, has_row, loadtest, report, says};
 
 const SHORT: &str = "compare --experiments traffic --quick --rates 100";
 
@@ -14,7 +14,7 @@ async fn traffic_fails_if_the_lock_is_broken_and_is_unknown_if_the_shop_does_not
         let report = report(out.path());
         assert_eq!((exit, &report["result"]["verdict"]), (Some(status), &verdict.into()));
         if defect == Defect::IsBusyAtFirst {
-            assert!(has_row(&text, "100 5 unknown unknown – – –"), "{text}");
+            assert!(has_row(&text, "100 unknown – unknown – – –"), "{text}");
             assert!(text.contains("the shop could not keep up"), "{text}");
         }
     })
@@ -28,18 +28,30 @@ async fn traffic_is_skipped_without_a_lock_cluster() {
     assert!(status == Some(3) && has_row(&text, "skipped raft"), "{text}");
 }
 
+#[tokio::test]
+async fn a_flag_that_traffic_does_not_use_is_refused_before_a_report_is_replaced() {
+    let out = tempfile::tempdir().unwrap();
+    let (status, text) = loadtest(&format!("{SHORT} --buyers 100"), out.path()).await;
+    assert!(status == Some(3) && text.contains("--buyers has no effect in this run"), "{text}");
+    assert!(!out.path().join("report.json").exists());
+}
+
 #[thorough::only]
 #[tokio::test]
 async fn a_real_shop_oversells_events_only_without_the_lock() {
     let out = tempfile::tempdir().unwrap();
-    // The delay is as long as the sale of an event, so its buyers must meet.
-    let (status, text) = loadtest(&format!("{SHORT} --widen-ms 100"), out.path()).await;
+    // The 25 buyers of an event come within 240 ms, so with this delay they must meet.
+    let (status, text) = loadtest(&format!("{SHORT} --widen-ms 100 --capacity 500"), out.path()).await;
     let experiment = &report(out.path())["experiments"][0];
     let point = &experiment["traffic"]["points"][0];
     let events = point["events"].as_u64().unwrap();
     for (at, side, oversells) in [(0, "none", true), (1, "raft", false)] {
         let round = &experiment["sides"][at]["rounds"][0];
-        assert_eq!((&round["buyers"], round["oversold"] != 0), (&(10 * events).into(), oversells));
+        assert_eq!((&round["buyers"], round["oversold"] != 0), (&(25 * events).into(), oversells));
+        let [per_1000, in_hall] =
+            ["too_many_per_1000", "too_many_in_hall"].map(|it| point[side][it]["mean"].as_f64());
+        assert_eq!(per_1000.map(|count| count > 0.0), point[side]["unknown"].is_null().then_some(oversells));
+        assert_eq!(in_hall, per_1000.map(|count| count / 2.0), "--capacity names the hall");
         let counted = point[side]["oversold_events"].as_u64();
         assert_eq!(counted.map(|count| count > 0), point[side]["unknown"].is_null().then_some(oversells));
     }
@@ -47,8 +59,10 @@ async fn a_real_shop_oversells_events_only_without_the_lock() {
     assert_eq!(status, Some(if is_known { 0 } else { 2 }));
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     assert!(page.contains("Would this happen to my shop?") && page.contains("class=\"bad range\""));
-    assert!(
-        has_row(&text, &format!("100 {events}")) && text.contains("between the read and the write"),
-        "{text}"
-    );
+    assert!(has_row(&text, "100") && text.contains("Tickets too many for each 1,000 seats"), "{text}");
+    for words in
+        ["a hall of 500 seats would sell about", "This is an estimate", "≈ seats × buyers per second"]
+    {
+        assert_eq!([says(&text, words), page.contains(words)], [is_known; 2], "{words}");
+    }
 }

@@ -23,7 +23,9 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     }
     assert!(has_row(&text, "a lock holder is paused inventory – 1 0"), "{text}");
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
-    let (lost_reply, paused_holder) = page.split_once("Is a lock enough if its holder is paused?").unwrap();
+    // The sections have the order of the table.
+    let (paused_holder, lost_reply) =
+        page.split_once("What prevents a second charge after a lost reply?").unwrap();
     assert!(
         lost_reply.contains(&format!("{charged_twice} cards were charged twice"))
             && !lost_reply.contains("race reproduced")
@@ -41,7 +43,7 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     let output = command(words, out.path()).output().await.unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(0), "{text}");
-    assert!(text.lines().count() <= 100 && !text.contains("launched"), "{text}");
+    assert!(text.lines().count() <= 110 && !text.contains("launched"), "{text}");
     let (report, page) =
         (report(out.path()), std::fs::read_to_string(out.path().join("report.html")).unwrap());
     let expected = [
@@ -77,7 +79,11 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
             assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
         }
     }
-    let end = text.lines().skip(text.lines().count() - 10).collect::<Vec<_>>().join("\n");
+    let end = text.lines().skip(text.lines().count() - 12).collect::<Vec<_>>().join("\n");
+    assert!(
+        end.lines().last().unwrap().starts_with("Result: PASS, exit status 0. "),
+        "also in a pipe: {end}"
+    );
     // As above, a timeout can add charges.
     let charged_twice = report["experiments"][3]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
     assert!(charged_twice >= 30, "{text}");

@@ -70,7 +70,7 @@ async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
 }
 
 #[tokio::test]
-async fn a_terminal_gets_one_line_per_experiment_and_the_reason_of_a_failure() {
+async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
     const TERMINAL: &str = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
     let Some(python) = testkit::Tool::PYTHON.since([3, 10]).find() else { return };
     let shown = async |flag: &str| {
@@ -86,7 +86,14 @@ async fn a_terminal_gets_one_line_per_experiment_and_the_reason_of_a_failure() {
     };
     let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));
     assert_eq!(status, Some(1));
-    assert!(brief.contains("fail      last-tickets") && brief.contains("raft: seed 1: I"));
+    assert!(
+        brief.contains("has broken a promise in \"20 buyers want 5 seats\"")
+            && brief.contains("raft: seed 1: I")
+    );
+    assert!(
+        brief[brief.find("The shop has").unwrap()..].lines().count() <= 23
+            && !brief.contains("Build profiles")
+    );
     assert!(has_row(&brief, "20 buyers want 5 seats") && brief.contains("report.html"));
     assert!(!brief.contains("verdict") && has_row(&details, "fail raft 20 15"));
 }

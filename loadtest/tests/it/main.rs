@@ -77,6 +77,11 @@ fn has_row(text: &str, words: &str) -> bool {
     text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(&words))
 }
 
+/// Whether the text has these words, wherever its lines break.
+fn says(text: &str, words: &str) -> bool {
+    text.split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+}
+
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
     let out = tempfile::tempdir().unwrap();
@@ -85,9 +90,12 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     // The shop could not start if it used this variable.
     let (status, text) = run(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(0));
-    assert!(has_row(&text, "race reproduced none"), "a shop without a guard oversells");
+    assert!(has_row(&text, "damage none"), "a shop without a guard oversells");
     assert!(has_row(&text, "pass raft 10 0"), "{text}");
+    let happened = "Without a lock, the shop oversold seats. With the right protection, it did not.";
+    assert!(text.contains(happened) && !text.contains("race reproduced"), "{text}");
     let report = report(out.path());
+    assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
     for (at, collides) in [true, false, false].into_iter().enumerate() {
         let sales = report["timelines"][at]["sales"].as_array().unwrap();
@@ -99,6 +107,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
     let at = |text| page.find(text).unwrap();
     assert!(at("with goose</h1>") < at("how many were sold") && at("how many were sold") < at("<table"));
+    assert!(at(happened) < at("Result: PASS"));
     assert!(at("<table") < at("What differs") && page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read an old number") && !page.contains("http") && !page.contains("<script"));
     let waiting = &page[at("Time until a ticket")..];

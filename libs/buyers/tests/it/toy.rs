@@ -89,6 +89,11 @@ impl ToyShop {
         self.books.lock().expect("not poisoned").replays
     }
 
+    #[allow(dead_code, reason = "only the tests of `loadtest` use it")]
+    pub(crate) fn sales(&self) -> usize {
+        self.books.lock().expect("not poisoned").sales.len()
+    }
+
     /// Requests for `/healthz` between the creation of the burst's event and its first sale.
     pub(crate) fn lined_up(&self) -> usize {
         self.books.lock().expect("not poisoned").lined_up
@@ -189,14 +194,18 @@ async fn audit(State(toy): State<Toy>, Path(event): Path<String>) -> Response {
     let capacity = books.capacity[&event];
     let sold = books.sales.iter().filter(|(e, ..)| *e == event).count() as i64;
     let verdict = if sold > capacity { "fail" } else { "pass" };
+    let sales = books.sales.iter().filter(|(e, ..)| *e == event);
+    let buyers: BTreeSet<_> = sales.map(|(.., sale)| sale["buyer"].to_string()).collect();
+    let double_charged = if toy.defect == Some(Defect::ForgetsKeys) { sold - buyers.len() as i64 } else { 0 };
+    let verdict_on = |name| if name == "I4" && double_charged > 0 { "fail" } else { verdict };
     let invariants: BTreeMap<_, _> = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"]
         .into_iter()
-        .map(|name| (name, json!({"verdict": verdict, "detail": "toy"})))
+        .map(|name| (name, json!({"verdict": verdict_on(name), "detail": "toy"})))
         .collect();
     let report = json!({"event_id": event, "capacity": capacity, "available": capacity - sold, "held": 0,
         "sold": sold, "oversold": (sold - capacity).max(0), "undersold": 0,
         "purchases": {"completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
-        "charged": sold, "double_charged": 0, "charged_without_ticket": 0, "ticket_without_charge": 0,
-        "stale_tokens_rejected": 0, "invariants": invariants, "verdict": verdict});
+        "charged": sold, "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0,
+        "stale_tokens_rejected": 0, "invariants": invariants, "verdict": verdict_on("I4")});
     Json(report).into_response()
 }

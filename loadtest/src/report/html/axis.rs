@@ -8,7 +8,16 @@ pub(super) struct Axis {
     pub(super) label: &'static str,
     ticks: Vec<f64>,
     end: f64,
-    is_logarithmic: bool,
+    scale: Scale,
+}
+
+#[derive(Clone, Copy)]
+enum Scale {
+    Linear,
+    /// Equal distances are equal factors, from 1 on.
+    Logarithmic,
+    /// The same for each value plus 1, so that 0 has a place.
+    LogarithmicFromZero,
 }
 
 impl Axis {
@@ -31,7 +40,15 @@ impl Axis {
 
     /// Returns an axis from 1 to the last tick, on which equal distances are equal factors.
     pub(super) fn logarithmic(label: &'static str, ticks: &[f64]) -> Self {
-        Self { label, ticks: ticks.to_vec(), end: ticks[ticks.len() - 1], is_logarithmic: true }
+        Self { label, ticks: ticks.to_vec(), end: ticks[ticks.len() - 1], scale: Scale::Logarithmic }
+    }
+
+    /// Returns an axis with the ticks 0, 1, 10, 100 and so on. A small value on it does not look like 0.
+    pub(super) fn powers_of_ten(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
+        let last_power = values.into_iter().fold(10.0, f64::max).log10().ceil() as i32;
+        let powers = (0..=last_power).map(|power| 10_f64.powi(power));
+        let ticks = [0.0].into_iter().chain(powers).collect();
+        Self { label, ticks, end: 10_f64.powi(last_power), scale: Scale::LogarithmicFromZero }
     }
 
     fn rounded(label: &'static str, highest: f64, lowest_power: i32) -> Self {
@@ -41,12 +58,16 @@ impl Axis {
         // Three times 0.1 would be printed with 17 digits.
         let tick = |n| (f64::from(n) * step * 1000.0).round() / 1000.0;
         let last = (highest / step).ceil() as u32;
-        Self { label, ticks: (0..=last).map(tick).collect(), end: tick(last), is_logarithmic: false }
+        Self { label, ticks: (0..=last).map(tick).collect(), end: tick(last), scale: Scale::Linear }
     }
 
     /// Returns the position of a value, in percent of the axis.
     pub(super) fn percent(&self, value: f64) -> f64 {
-        let share = if self.is_logarithmic { value.log(self.end) } else { value / self.end };
+        let share = match self.scale {
+            Scale::Linear => value / self.end,
+            Scale::Logarithmic => value.log(self.end),
+            Scale::LogarithmicFromZero => value.ln_1p() / self.end.ln_1p(),
+        };
         (share * 10_000.0).round() / 100.0
     }
 

@@ -66,18 +66,22 @@ impl Plot {
             "buyers per second for one event",
             &[1.0, 3.0, 10.0, 30.0, 100.0, 300.0, 1000.0],
         );
-        let y = Axis::new("events oversold, in percent", [100.0]);
-        let at = |point: &Point, share: f64| (x.percent(point.rate.into()), y.percent(share * 100.0));
+        let sides = curve.points.iter().flat_map(|point| [&point.none, &point.raft]);
+        let highest = sides.filter_map(|side| Some(side.too_many_per_1000?.between[1]));
+        let y = Axis::powers_of_ten("tickets too many for 1,000 seats", highest);
+        let at = |point: &Point, too_many: f64| (x.percent(point.rate.into()), y.percent(too_many));
         let ranges = curve.points.iter().flat_map(|point| {
-            let end = |n: usize| point.none.share_between.map(|ends| at(point, ends[n]));
+            let end = |n: usize| point.none.too_many_per_1000.map(|it| at(point, it.between[n]));
             [end(0), end(1), None]
         });
         let mut paths = vec![("bad range", line(ranges))];
         let (none, raft): (Vec<_>, Vec<_>) = curve.points.iter().map(|it| (&it.none, &it.raft)).unzip();
         for (class, class_of_dots, side) in [("good", "good dots", raft), ("bad", "bad dots", none)] {
-            let positions = curve.points.iter().zip(side).map(|(point, side)| {
-                side.oversold_events.map(|count| at(point, f64::from(count) / f64::from(point.events)))
-            });
+            let positions = curve
+                .points
+                .iter()
+                .zip(side)
+                .map(|(point, side)| side.too_many_per_1000.map(|it| at(point, it.mean)));
             let dots = positions.clone().flat_map(|position| [position, None]);
             paths.extend([(class, line(positions)), (class_of_dots, line(dots))]);
         }

@@ -99,13 +99,18 @@ impl Page<'_> {
             vec![chart("Users", "users", &[("p0", "", |it, _| Some((it.users * 100.0).round() / 100.0))])];
         if self.figures.total.count > 0 {
             let errors = if self.figures.total.errors > 0 { "bad" } else { "good" };
+            let is_apart = |it: &Interval| it.ticket_p50_ms.or(it.sold_out_p50_ms).is_some();
+            let times: [Line; 2] = if course.intervals.iter().any(is_apart) {
+                [
+                    ("p0", "ticket, median", |it, _| it.ticket_p50_ms),
+                    ("p1", "\"sold out\", median", |it, _| it.sold_out_p50_ms),
+                ]
+            } else {
+                [("p1", "p95", |it, _| it.p95_ms), ("p0", "median", |it, _| it.p50_ms)]
+            };
             charts.extend([
                 chart("Requests", "per second", &[("p0", "", |it, s| Some(it.requests as f64 / s))]),
-                chart(
-                    "Response time",
-                    "milliseconds",
-                    &[("p1", "p95", |it, _| it.p95_ms), ("p0", "median", |it, _| it.p50_ms)],
-                ),
+                chart("Response time", "milliseconds", &times),
                 chart("Errors", "per second", &[(errors, "", |it, s| Some(it.errors as f64 / s))]),
             ]);
         }

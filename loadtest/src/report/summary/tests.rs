@@ -107,7 +107,8 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
             all.push(report);
         }
         let text = summary(&all);
-        let table = &text[text.find("\n\n").unwrap_or(0)..];
+        let notes: String = Summary::of(&all).notes.iter().map(|note| wrap(note, 2)).collect();
+        let table = text.strip_suffix(&notes).unwrap();
         assert!(text.lines().all(|line| line.chars().count() <= 80) && table.lines().count() < 24, "{text}");
     }
     assert!(zeros > 100, "only {zeros} cases are right");
@@ -115,7 +116,8 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
 
 /// The line and the answer of an experiment must not claim more than its sides have shown.
 fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
-    let (finding, line) = (report.finding(), crate::report::line(report));
+    let (finding, line) =
+        (report.finding(), crate::report::story::reasons(std::slice::from_ref(report)).join("\n"));
     let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
     assert_eq!(finding.outcome.name() == "fail", has(BrokenPromise), "{line}");
@@ -126,7 +128,25 @@ fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
         finding.outcome.name() == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
     let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
     assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
-    assert!(line.lines().all(|line| line.chars().count() <= 80), "{line}");
+
+    let story = story_of(std::slice::from_ref(report));
+    let says = |words| story.happened.contains(words);
+    let has_problem = has(BrokenPromise) || is_unknown;
+    assert_eq!(says("broken a promise"), has(BrokenPromise), "{story:?}");
+    assert_eq!(says("cannot say"), is_unknown && !has(BrokenPromise), "{story:?}");
+    assert_eq!(
+        says("oversold seats") || says("charged cards twice"),
+        has(Damage) && !has_problem,
+        "{story:?}"
+    );
+    assert_eq!(story.why.iter().any(|it| it.contains("damage is expected")), has(Damage) && !has_problem);
+    let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
+    assert!(has_zero || !says("it did not"), "{story:?}");
+    assert_eq!(says("tested no protection"), finding.outcome.name() == "untested", "{story:?}");
+}
+
+fn story_of(experiments: &[ExperimentReport]) -> crate::conclusion::Story {
+    crate::report::story::story(experiments, crate::cli::Typed::default().line_of("compare"))
 }
 
 #[test]
@@ -142,12 +162,14 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
 }
 
 #[test]
-fn only_scripts_read_that_a_lost_reply_is_a_race() {
+fn only_the_json_says_that_a_lost_reply_is_a_race() {
     let name = Experiment::LostReply;
     let report =
         experiment(name, |side| vec![round(name, if side == "fresh" { Damage } else { Clean }, 50, None)]);
-    assert!(crate::report::experiment(&report).contains("\nrace reproduced  fresh"));
-    assert!(!(crate::report::details(&report) + &crate::report::line(&report)).contains("race"));
+    assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
+    assert!(!crate::report::experiment(&report).contains("race"));
+    assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
+    assert!(story_of(&[report]).why[0].starts_with("After a lost reply, no lock helps"));
 }
 
 #[test]
@@ -174,7 +196,7 @@ fn the_note_on_an_untested_side_names_the_true_cause() {
             vec![round(name, if side == "none" { unprotected } else { others }, 0, None)]
         });
         let notes = Summary::of(&[report]).notes.join("\n");
-        assert!(notes.contains(cause) && !notes.contains("race reproduced"), "{notes}");
+        assert!(notes.contains(cause) && !notes.contains("damage ("), "{notes}");
         assert_eq!(notes.matches("untested (").count(), 1, "{notes}");
     }
 }
@@ -200,9 +222,10 @@ fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
 }
 
 #[test]
-fn a_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
+fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
     let report = round(Experiment::LastTickets, Clean, 0, None);
-    for (rule, prevented, verdict) in [("rps>4", 0, "pass"), ("rps>4", 36, "unknown"), ("p95<9", 36, "pass")]
+    for (rule, prevented, verdict) in
+        [("error-rate<9", 0, "pass"), ("error-rate<9", 36, "unknown"), ("p95<9", 36, "pass")]
     {
         let result = serde_json::json!({ "rule": rule, "observed": "6", "value": 6.0, "passed": true, "aborted": false });
         let figures = crate::figures::Figures { prevented, ..Default::default() };

@@ -135,7 +135,8 @@ async fn check_sale(seed: u64) {
     assert_eq!([&figures["tickets"]["sold"], &last["tickets"]], [sold; 2], "seed {seed}");
     assert_eq!([&figures["tickets"]["oversold"], &last["oversold"]], [sold.saturating_sub(seats); 2]);
     let shown = [printed, text(out.path(), "r.md"), text(out.path(), "r.html")];
-    assert!(shown.iter().all(|text| text.contains(&format!("{sold} for {seats} seat"))), "seed {seed}");
+    let words = format!("sold {} for {seats} seat", ticketing_types::plural(sold, "ticket"));
+    assert!(shown.iter().all(|text| text.contains(&words)), "seed {seed}");
 }
 
 async fn check_script(seed: u64) {
@@ -239,8 +240,17 @@ async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered(
         format!("sale --users 3 --iterations 1 --baseline-file old.json {REPORTS} --host {}", toy.base());
     assert_eq!(loadtest(&words, out.path()).await.0, Some(0));
     assert!(text(out.path(), "r.html").contains("data-head=\"requests\">3<small>+1</small>"));
+    let page = text(out.path(), "r.html");
+    let rate = after(&page, "data-head=\"per second\">").split_once("<td").unwrap().0;
+    assert!(!rate.contains("<small>"), "the old rate may be from whole seconds: {rate}");
+    assert!(!after(&text(out.path(), "r.md"), "| Aggregated |").lines().next().unwrap().ends_with(") |"));
     assert_eq!(loadtest("sale --render-report old.json --report-file old.html", out.path()).await.0, Some(0));
     let page = text(out.path(), "old.html");
     assert!(page.contains("data-head=\"requests\">2<") && page.contains("&#60;b&#62;before"), "{page}");
+    let own_rate = old["raw_request_metrics"][0]["requests_per_second"].as_f64().unwrap();
+    assert!(
+        (numbers(after(&page, "data-head=\"per second\""))[0] - own_rate).abs() < 0.51,
+        "{own_rate}: {page}"
+    );
     assert!(page.contains("no figures over time") && !page.contains("<svg"), "{page}");
 }

@@ -76,7 +76,10 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     let mut command = command("compare --script s.js --strategies none,raft --widen-ms 200", folder.path());
     let (status, text) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
     assert_eq!(status, Some(0));
-    assert!(has_row(&text, "race reproduced none 1") && has_row(&text, "pass raft 1 1 0 0 passed"));
+    assert!(has_row(&text, "damage none 1") && has_row(&text, "pass raft 1 1 0 0 met"));
+    assert!(
+        text.contains("\nWith the strategy none, a race has done damage, as expected. With the strategy")
+    );
     assert!(text.contains("] none 23\n") && !text.contains("hunter2"));
     assert!(folder.path().join("script.json").exists());
 }

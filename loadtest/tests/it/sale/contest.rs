@@ -1,7 +1,7 @@
 //! A sale passes only if buyers have competed for a last seat.
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once, has_row, loadtest, report, run};
+use crate::{command, for_each_at_once, has_row, loadtest, report, run, says};
 
 async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serde_json::Value) {
     let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
@@ -26,9 +26,14 @@ async fn a_sale_without_a_contest_is_untested_and_the_flags_that_it_names_make_i
         assert!(has_row(&text, &format!("untested {strategy} 6 0")), "{text}");
         assert!(text.contains("threshold untested: oversold == 0") && !text.contains("PASS"), "{text}");
 
-        assert!(has_row(&text, "last seats buyers have competed for 0 of 20"), "{text}");
+        assert!(
+            says(&text, "competed for the last seat of 0 of 20 events")
+                && says(&text, "but that proves nothing"),
+            "{text}"
+        );
 
         let advice = report["result"]["checks"][1]["observed"].as_str().unwrap().rsplit_once(": ").unwrap().1;
+        assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
         let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
         assert_eq!((status, &report["figures"]["tickets"]["contested"]), (Some(status_of_test), &1.into()));
         assert_eq!(report["result"]["verdict"], if defect.is_some() { "fail" } else { "pass" });

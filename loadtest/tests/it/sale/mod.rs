@@ -1,4 +1,6 @@
 //! `loadtest sale`: what it tests, and what it shows meanwhile.
 
 mod contest;
+mod double_clicks;
+mod ending;
 mod watching;

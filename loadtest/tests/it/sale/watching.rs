@@ -48,12 +48,25 @@ async fn in_terminal(flags: &str, until: Option<&str>) -> String {
 
 #[tokio::test]
 async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() {
-    let text = in_terminal("--run-time 10m --threshold oversold==0 --report-file r.html", Some("│█")).await;
+    let text = in_terminal(
+        "--run-time 10m --double-clicks 50 --threshold oversold==0 --report-file r.html",
+        Some("│█"),
+    )
+    .await;
     let (live, end) = text.rsplit_once(ERASE_BELOW).expect("the lines are erased");
-    for line in ["time   ", "buyers   ", " for 3 seats", " per second", "median ", "errors         0"] {
+    for line in [
+        "time   ",
+        "buyers   ",
+        " for 3 seats",
+        " per second",
+        "time to a ticket    median ",
+        "errors              0",
+        "charged twice       0 cards",
+        " of 601 s (the buyers arrive during the first 1 s)",
+    ] {
         assert!(live.contains(line), "{line}: {live}");
     }
-    assert!(live.contains("Counted from the answers; the audit follows"), "{live}");
+    assert!(live.contains("Counted from the answers so far"), "{live}");
     // Each drawing returns to its first line, and fits the width.
     for drawing in live.split("\x1b[?7l").skip(1) {
         let drawing = drawing.split_once("A\r").unwrap().0;
@@ -61,6 +74,10 @@ async fn a_terminal_shows_the_tickets_pass_the_seats_and_ends_with_one_screen() 
         assert!(drawing.lines().all(|line| console::measure_text_width(line.trim()) <= 80), "{drawing:?}");
     }
     assert!(end.lines().count() <= 23 && !end.contains("METRICS") && !end.contains('\x1b'), "{end}");
+    assert!(
+        end.trim_start().starts_with("With the lock, the shop sold ") && !end.contains("Build profiles"),
+        "{end}"
+    );
     assert!(end.lines().last().unwrap().starts_with("Result: FAIL, exit status 1."), "{end}");
     assert!(!text.contains("\"level\""), "goose has logged a line: {text}");
 }
@@ -107,7 +124,7 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         let (status, text) = loadtest(&flagged, out.path()).await;
         assert!(status != Some(0) && text.contains("choose another one with --dashboard-port"), "{text}");
         let (status, text) = loadtest(&words, out.path()).await;
-        assert!(status == Some(0) && !text.contains("dashboard"), "{text}");
+        assert!(status == Some(0) && !text.contains("the dashboard"), "{text}");
         drop(taken);
 
         // goose would wait for Ctrl-C while a browser reads its stream.

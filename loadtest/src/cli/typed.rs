@@ -1,0 +1,174 @@
+//! [`Typed`]: the flags of a command line as the user has typed them.
+//!
+//! An ending suggests the next command, which is usually the same one with one flag changed. [`CommandLine`] writes it so
+//! that it can be pasted into a shell. Reports show it, too, so it has no secret.
+
+use std::path::Path;
+use std::{env, fmt};
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, CommandFactory as _, Error};
+use service_kit::input::without_password;
+use service_kit::profile;
+
+use super::Args;
+
+/// The flags that choose the shop.
+const OF_SHOP: [&str; 8] = [
+    "target",
+    "host",
+    "presenter-token-file",
+    "database-url",
+    "redis-url",
+    "etcd-urls",
+    "consul-url",
+    "lock-pass-on-ms",
+];
+
+/// A script that starts this program can put the words for its own start into this variable. The one of Compose does.
+const STARTED_AS: &str = "LOADTEST_STARTED_AS";
+
+/// The flags of the command line, without those that come from variables.
+#[derive(Debug, Clone, Default)]
+pub struct Typed {
+    /// The id of each flag, and its value.
+    flags: Vec<(String, String)>,
+}
+
+/// A command of this program.
+#[derive(Debug, Clone)]
+pub(crate) struct CommandLine {
+    command: &'static str,
+    /// The long name of each flag, and its value if it takes one.
+    flags: Vec<(String, Option<String>)>,
+}
+
+impl Typed {
+    /// Returns the line of this command, such as `sale`, with the typed flags.
+    pub(crate) fn line_of(&self, command: &'static str) -> CommandLine {
+        let program = Args::command();
+        let known: Vec<_> =
+            program.find_subcommand(command).into_iter().flat_map(Command::get_arguments).collect();
+        let flags = self.flags.iter().filter_map(|(id, value)| {
+            let flag = known.iter().find(|flag| flag.get_id() == id)?;
+            let value = flag.get_action().takes_values().then(|| value.clone());
+            Some((flag.get_long()?.to_owned(), value))
+        });
+        CommandLine { command, flags: flags.collect() }.without(&["dashboard-auth-token"])
+    }
+}
+
+impl CommandLine {
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.flags.iter().any(|(flag, _)| flag == name)
+    }
+
+    pub(crate) fn without(mut self, names: &[&str]) -> Self {
+        self.flags.retain(|(flag, _)| !names.contains(&flag.as_str()));
+        self
+    }
+
+    /// Keeps only the flags that choose the shop.
+    pub(crate) fn for_same_shop(mut self) -> Self {
+        self.flags.retain(|(flag, _)| OF_SHOP.contains(&flag.as_str()));
+        self
+    }
+
+    /// Adds a flag, or replaces its value.
+    pub(crate) fn with(self, name: &str, value: impl fmt::Display) -> Self {
+        let mut line = self.without(&[name]);
+        line.flags.push((name.to_owned(), Some(value.to_string())));
+        line
+    }
+
+    /// Adds a flag that takes no value.
+    pub(crate) fn with_switch(self, name: &str) -> Self {
+        let mut line = self.without(&[name]);
+        line.flags.push((name.to_owned(), None));
+        line
+    }
+}
+
+impl fmt::Display for CommandLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", program(), self.command)?;
+        for (name, value) in &self.flags {
+            match value {
+                None => write!(f, " --{name}")?,
+                Some(value) if value.starts_with('-') => write!(f, " --{name}={}", quoted(value))?,
+                Some(value) => write!(f, " --{name} {}", quoted(&without_password(value)))?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the words with which the user has started this program.
+fn program() -> String {
+    const NAME: &str = "loadtest";
+    if let Ok(words) = env::var(STARTED_AS) {
+        return words;
+    }
+    // Cargo sets this variable for a program that it runs.
+    if env::var_os("CARGO").is_some() {
+        return format!("{} --bin {NAME} --", profile::cargo("run"));
+    }
+    let started = env::args_os().next().and_then(|word| word.into_string().ok());
+    let started = started.filter(|word| Path::new(word).ends_with(NAME));
+    quoted(started.as_deref().unwrap_or(NAME))
+}
+
+/// Returns a text as one word for a shell.
+fn quoted(text: &str) -> String {
+    let is_plain = |sign: char| sign.is_alphanumeric() || "/._-:,%@+".contains(sign);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+impl clap::FromArgMatches for Typed {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let mut flags = Vec::new();
+        for id in matches.ids().map(clap::Id::as_str) {
+            if matches.value_source(id) == Some(ValueSource::CommandLine) {
+                let values = matches.get_raw(id).into_iter().flatten();
+                flags.extend(values.map(|value| (id.to_owned(), value.to_string_lossy().into_owned())));
+            }
+        }
+        Ok(Self { flags })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|typed| *self = typed)
+    }
+}
+
+/// It adds no flag.
+impl clap::Args for Typed {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cli::SaleArgs;
+
+    #[test]
+    fn a_suggested_command_keeps_the_typed_flags_quotes_them_and_has_no_secret() {
+        let words = "sale -u3 --strategy=none --threshold p95<9 --details --threshold it's --notes=-x \
+                     --dashboard-auth-token hunter2 --target http://me:hunter2@shop";
+        let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.line_of("sale");
+        let flags = |line: super::CommandLine| line.to_string().split_once(" sale ").unwrap().1.to_owned();
+        assert_eq!(
+            flags(line.clone().with("strategy", "raft")),
+            r"--users 3 --threshold 'p95<9' --threshold 'it'\''s' --details --notes=-x --target 'http://me:***@shop' --strategy raft"
+        );
+        assert_eq!(flags(line.for_same_shop()), "--target 'http://me:***@shop'");
+    }
+}

@@ -1,0 +1,92 @@
+//! Measures the time in the rule: tickets too many ≈ seats × buyers per second × the time from read to write. Pure.
+//!
+//! The length of the critical section is too short for this rule. Two buyers who arrive close together wait in the same queues
+//! of the shop, where the second one catches up with the first. So the time that counts is how close two buyers must *arrive*
+//! for their sections to overlap.
+//!
+//! The pairs of all events count, although only a pair of one event does damage. So even a run that finds no damage knows this
+//! time, and the damage is an independent check of the rule.
+
+/// Fewer overlaps would give a time that is mostly chance.
+const OVERLAPS_MIN: usize = 10;
+
+/// One sale without a lock. All times are in milliseconds, but the arrival may be on another clock than the section.
+pub(super) struct Sale {
+    pub(super) arrived: f64,
+    pub(super) entered: f64,
+    pub(super) written: f64,
+}
+
+/// Returns the distance within which as many pairs of buyers have arrived as have overlapped.
+pub(super) fn race_ms(sales: &[Sale]) -> Option<f64> {
+    let entries = sorted(sales.iter().map(|sale| sale.entered));
+    let overlaps: usize = sales.iter().map(|sale| between(&entries, sale.entered, sale.written)).sum();
+    if overlaps < OVERLAPS_MIN {
+        return None;
+    }
+    let arrivals = sorted(sales.iter().map(|sale| sale.arrived));
+    let pairs_within = |ms: f64| arrivals.iter().map(|&at| between(&arrivals, at, at + ms)).sum::<usize>();
+    let mut too_short = 0.0;
+    let mut long_enough = arrivals.last()? - arrivals.first()?;
+    while long_enough - too_short > 0.001 {
+        let middle = f64::midpoint(too_short, long_enough);
+        if pairs_within(middle) < overlaps {
+            too_short = middle;
+        } else {
+            long_enough = middle;
+        }
+    }
+    Some(long_enough)
+}
+
+fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
+    let mut times: Vec<_> = times.collect();
+    times.sort_by(f64::total_cmp);
+    times
+}
+
+/// Counts the sorted times after `from`, up to `to`.
+fn between(times: &[f64], from: f64, to: f64) -> usize {
+    times.partition_point(|&at| at <= to).saturating_sub(times.partition_point(|&at| at <= from))
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    /// Returns the sales of one event, with 50 buyers per second. A queue lets them enter only at multiples of `queue_ms`.
+    fn sales(section_ms: f64, queue_ms: f64) -> Vec<Sale> {
+        let mut random = StdRng::seed_from_u64(1);
+        let arrivals = sorted((0..5000).map(|_| random.random_range(0.0..100_000.0)));
+        let sale = |arrived: f64| {
+            let entered = (arrived / queue_ms).ceil() * queue_ms + arrived * 1e-9;
+            Sale { arrived, entered, written: entered + section_ms }
+        };
+        arrivals.into_iter().map(sale).collect()
+    }
+
+    /// Lets each sale write the number that it has read minus one. Returns the tickets too many for each seat.
+    fn damage(sales: &[Sale]) -> f64 {
+        let mut taken: Vec<f64> = Vec::new();
+        for sale in sales {
+            let writes = sales.partition_point(|earlier| earlier.written <= sale.entered);
+            taken.push(taken[..writes].last().unwrap_or(&0.0) + 1.0);
+        }
+        sales.len() as f64 / taken[taken.len() - 1] - 1.0
+    }
+
+    #[test]
+    fn the_rule_with_this_time_gives_the_damage_also_if_a_queue_brings_the_buyers_together() {
+        for (section_ms, queue_ms, expected_ms) in [(1.0, 0.001, 1.0), (30.0, 0.001, 30.0), (0.5, 4.0, 2.0)] {
+            let sales = sales(section_ms, queue_ms);
+            let ms = race_ms(&sales).unwrap();
+            assert!((ms / expected_ms - 1.0).abs() < 0.1, "{ms} ms, not {expected_ms}");
+            let by_rule = 50.0 * ms / 1000.0;
+            assert!((by_rule / damage(&sales) - 1.0).abs() < 0.1, "{by_rule}, not {}", damage(&sales));
+        }
+        assert_eq!(race_ms(&sales(0.001, 0.001)), None);
+    }
+}

@@ -1,0 +1,77 @@
+//! A sale tests "charge once" only if buyers click twice.
+
+use serde_json::{Value, json};
+
+use crate::toy::{Defect, ToyShop};
+use crate::{for_each_at_once, loadtest, real_shop, report, says};
+
+const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 --threshold error-rate==0 \
+                    --report-file report.json --report-file r.html";
+
+#[tokio::test]
+async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_double_click() {
+    let forgets = Some(Defect::ForgetsKeys);
+    let cases = [
+        ("--capacity 3", None, "untested", 0, "double charges were not tested. To test them, too:"),
+        ("--capacity 3", forgets, "untested", 0, "--double-clicks 20"),
+        (
+            "--capacity 3 --double-clicks 100%",
+            None,
+            "pass",
+            0,
+            "3 buyers bought with a double click, and the shop charged no card twice.",
+        ),
+        (
+            "--capacity 9 --double-clicks 50",
+            forgets,
+            "fail",
+            1,
+            "charged 2 cards twice. With the lock, the shop sold 6 tickets for 9 seats. This was not expected",
+        ),
+    ];
+    for_each_at_once(cases, async |(flags, defect, verdict, status, words)| {
+        let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
+        let (exit, text) = loadtest(&format!("{SALE} {flags} --host {}", toy.base()), out.path()).await;
+        let checks = &report(out.path())["result"]["checks"];
+        assert_eq!((exit, &checks[0]["verdict"]), (Some(status), &json!(verdict)), "{flags}");
+        assert_eq!(checks[1]["verdict"], "pass", "a second click is no error");
+        let page = std::fs::read_to_string(out.path().join("r.html")).unwrap();
+        assert!(says(&text, words) && page.contains(words.split('.').next().unwrap()), "{words}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn only_without_the_lock_on_the_money_are_cards_charged_twice_as_often_as_the_ledger_says() {
+    let (target, out) = (real_shop().await, tempfile::tempdir().unwrap());
+    let shop = &target.shop;
+    // The delay keeps the first click between its read and its write, so the second one meets it also on a busy machine.
+    let fault = shop.http().put(format!("{}/v1/faults/checkout.critical-section", shop.base()));
+    fault.json(&json!({ "effect": "delay=500ms" })).send().await.unwrap().error_for_status().unwrap();
+    let script = "capacity = 100\ndouble_clicks = '100%'\nstages = [{ duration = 0, target = 4 }, { duration = 1, target = 4 }]";
+    std::fs::write(out.path().join("s.toml"), script).unwrap();
+    let words = SALE.replace("--users 4 --iterations 1", "--script s.toml");
+    let sale = async |charge_strategy| {
+        let words = format!("{words} --charge-strategy {charge_strategy} --target {}", shop.base());
+        let (status, text) = loadtest(&words, out.path()).await;
+        (status, text, report(out.path())["figures"].take())
+    };
+
+    let (status, text, figures) = sale("none").await;
+    let gateway = &shop.instances("gateway").await.unwrap()[0];
+    let ledger: Value =
+        shop.http().get(format!("{gateway}/v1/audit-ids")).send().await.unwrap().json().await.unwrap();
+    // One payment is that of the purchase that tests the strategy.
+    let payments = ledger["purchase_ids"].as_array().unwrap().len() as u64 - 1;
+    let too_many = payments - figures["total"]["count"].as_u64().unwrap() / 2;
+    assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(4), &json!(too_many)));
+    assert!(says(&text, "Both clicks of a buyer found no earlier purchase"), "{text}");
+    assert!(
+        says(&text, "expected with --charge-strategy none") && text.contains(" --charge-strategy raft\n"),
+        "{text}"
+    );
+
+    let (status, text, figures) = sale("raft").await;
+    assert_eq!((status, &figures["tickets"]["double_charged"]), (Some(0), &json!(0)));
+    assert!(text.contains("threshold met: double_charged == 0"), "{text}");
+}
