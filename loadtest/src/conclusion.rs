@@ -147,16 +147,25 @@ impl Conclusion {
             status => (status, State::Fail),
         };
         let reason = match verdict {
-            State::Pass => "The protections that were tested have worked.",
-            State::Damage => "The damage was expected, so it is no error.",
+            State::Pass => "Each tested protection has kept its promise.",
+            State::Damage => "The damage was expected with these settings.",
             State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
             State::Fail => "The shop has broken a promise.",
             State::Unknown => "The evidence for a verdict is missing.",
             State::Incomplete if any(State::Incomplete) => NOT_ENDED,
             State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
-            State::Untested => "This run proves nothing about a protection.",
+            State::Untested => "A protection was not tested.",
         };
         Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
+    }
+
+    /// Adds the story of the shop. It does not know the thresholds, and must not sound like a pass if one was missed.
+    pub(crate) fn with_story(self, mut story: Story) -> Self {
+        let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
+        if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
+            story.happened += " But the run has missed a threshold.";
+        }
+        Self { story: Some(story), ..self }
     }
 
     /// Concludes a k6 script, whose exit status follows the rules of k6.

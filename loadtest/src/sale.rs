@@ -206,7 +206,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
     }
     checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
     checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
-    let mut conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
+    let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
     // 4. Say what has happened.
     let uncounted = evidence.audits.iter().flatten().map(|audit| Stock::of(audit).too_many).sum();
@@ -219,7 +219,7 @@ async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU3
         is_cut_short,
         advice: &advice,
     };
-    conclusion.story = Some(facts.story(args.typed.line_of("sale")));
+    let conclusion = conclusion.with_story(facts.story(args.typed.line_of("sale")));
     Ok(Ended { metrics, figures, audit, profiles, conclusion })
 }
 

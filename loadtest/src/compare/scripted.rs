@@ -94,9 +94,9 @@ async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Cla
     let side =
         |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
-    let mut conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
+    let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
     let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
-    conclusion.story = Some(story::story(&verdicts, args.typed.line_of("compare")));
+    let conclusion = conclusion.with_story(story::story(&verdicts, args.typed.line_of("compare")));
     out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     runs.iter_mut().for_each(|run| run.result = Some(result.clone()));

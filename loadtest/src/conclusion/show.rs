@@ -13,6 +13,15 @@ struct Banner<'a> {
     checks: Vec<&'a Check>,
 }
 
+impl Banner<'_> {
+    /// The story has the counts of an audit, so its row does not repeat them.
+    fn observed<'c>(&self, check: &'c Check) -> &'c str {
+        let is_told =
+            self.conclusion.story.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
+        if is_told { "counted in the shop's records, as told above" } else { &check.observed }
+    }
+}
+
 impl Conclusion {
     /// Returns a line for each threshold, and the result. The tables of the command show the audits.
     pub(crate) fn text(&self) -> String {
@@ -44,7 +53,11 @@ impl Conclusion {
         if let Some(Story { happened, why, next }) = &self.story {
             text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&why.join(" ")));
             // An indented block needs no escapes.
-            text += &format!("{}:\n\n    {}\n\n", next.purpose, next.command.replace('\n', "\n    "));
+            text += &format!(
+                "{}:\n\n    {}\n\n",
+                markdown_cell(&next.purpose),
+                next.command.replace('\n', "\n    ")
+            );
         }
         text += &format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
         if !self.checks.is_empty() {

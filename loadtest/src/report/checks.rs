@@ -15,7 +15,7 @@ impl Comparison {
         }));
         let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
         let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
-        Conclusion { story: Some(self.story(line)), ..Conclusion::of_shop(&sides, checks) }
+        Conclusion::of_shop(&sides, checks).with_story(self.story(line))
     }
 
     fn latencies(&self, max_ms: f64) -> Vec<Check> {

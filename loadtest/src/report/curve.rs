@@ -13,6 +13,9 @@ use crate::wrap::wrap;
 
 const RULE: &str = "tickets too many ≈ seats × buyers per second × time from read to write";
 
+const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A shop that \
+    checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the last seats.";
+
 /// The delay that the ending suggests, in milliseconds.
 const SUGGESTED_DELAY_MS: u32 = 20;
 
@@ -67,7 +70,7 @@ impl Curve {
                 }
             }
             (State::Untested, _) => Story {
-                happened: "The shop sold no ticket too many, with the lock or without it.".to_owned(),
+                happened: "The shop oversold nothing, with the lock or without it.".to_owned(),
                 why: vec![
                     "That does not make it safe without a lock: its races were too rare for this run."
                         .to_owned(),
@@ -87,7 +90,7 @@ impl Curve {
         let [from, to] = in_hall.between.map(amount);
         format!(
             "Without a lock, the shop sold too many tickets at {} per second. At that rate, a hall of {} would sell about {} \
-             too many. This is an estimate, between {from} and {to}. With the lock, the shop sold no ticket too many.",
+             too many. This is an estimate, between {from} and {to}. With the lock, it oversold nothing.",
             plural(point.rate, "buyer"),
             plural(grouped(self.hall_seats.into()), "seat"),
             amount(in_hall.mean)
@@ -97,14 +100,13 @@ impl Curve {
     /// Explains the damage at this rate, which is the lowest one with damage.
     fn rule(&self, point: &Point, is_slow_shop: bool) -> Vec<String> {
         let time = point.none.race_ms.map(|ms| {
-            let build = if is_slow_shop { " in a slow debug build" } else { "" };
-            format!("Here that time is {:.4} s{build}, with waits in queues. ", ms / 1000.0)
+            let build = if is_slow_shop { " in this slow debug build" } else { "" };
+            format!("That time was about {:.4} s{build}. ", ms / 1000.0)
         });
         let mut why = vec![
-            "This is expected if a write overwrites the stock, because any sale can be lost:".to_owned(),
+            "This is expected: if two sales overlap, one overwrites the other's count. So:".to_owned(),
             format!("  {RULE}"),
-            time.unwrap_or_default()
-                + "A shop that checks and then subtracts, or counts and then inserts, has its race only at the last seats.",
+            time.unwrap_or_default() + WHERE_IT_HOLDS,
         ];
         if self.known().any(|lower| lower.rate < point.rate) {
             why.push("A lower rate is not safe: its races were only too rare for this run.".to_owned());
@@ -143,7 +145,8 @@ impl Curve {
     pub(super) fn method(&self) -> String {
         format!(
             "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together always get {} buyers \
-             per second. Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
+             per second. An event that has not sold out counts with the tickets that it has not subtracted from its stock. \
+             Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
             self.seats, self.load
         )
     }
@@ -160,7 +163,7 @@ impl Curve {
         let mut notes: Vec<_> = sides.filter_map(note).collect();
         if self.known().any(|point| point.rate > self.load) {
             notes.push(format!(
-                "Rates above {} last only for a moment here. A longer rush can do more damage.",
+                "This test keeps a rate above {} only for a moment. A long rush can be worse.",
                 self.load
             ));
         }

@@ -120,7 +120,9 @@ fn lessons(experiments: &[ExperimentReport]) -> Vec<String> {
             .extend(report.course_of_failover().map(|course| format!("When the leader failed, {course}.")));
     }
     if has_damage(Experiment::LostReply) {
-        lessons.push("After a lost reply, no lock helps: the retry needs the same (stable) key.".to_owned());
+        lessons.push(
+            "With fresh keys, no lock helps after a lost reply. A retry needs the same key.".to_owned(),
+        );
     }
     lessons
 }

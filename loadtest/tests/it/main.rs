@@ -191,6 +191,7 @@ async fn a_missed_threshold_gives_status_4() {
         let (status, text) = loadtest(&words, out.path()).await;
         assert_eq!(status, Some(4), "{threshold}");
         assert!(text.contains(&format!("threshold missed: {threshold}, it was ")), "{text}");
+        assert!(says(&text, "But the run has missed a threshold."), "{text}");
     };
     let compare = async {
         let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());

@@ -169,7 +169,7 @@ fn only_the_json_says_that_a_lost_reply_is_a_race() {
     assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
     assert!(!crate::report::experiment(&report).contains("race"));
     assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
-    assert!(story_of(&[report]).why[0].starts_with("After a lost reply, no lock helps"));
+    assert!(story_of(&[report]).why[0].contains("no lock helps after a lost reply"));
 }
 
 #[test]

@@ -34,7 +34,7 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
         let (exit, text) = loadtest(&format!("{SALE} {flags} --host {}", toy.base()), out.path()).await;
         let checks = &report(out.path())["result"]["checks"];
         assert_eq!((exit, &checks[0]["verdict"]), (Some(status), &json!(verdict)), "{flags}");
-        assert_eq!(checks[1]["verdict"], "pass", "a second click is no error");
+        assert_eq!(checks[1]["verdict"], "pass", "a second click is not an error");
         let page = std::fs::read_to_string(out.path().join("r.html")).unwrap();
         assert!(says(&text, words) && page.contains(words.split('.').next().unwrap()), "{words}");
     })
