@@ -45,6 +45,12 @@ from urllib.parse import urlsplit
 
 SESSIONS_PER_LOCK = 2  # of one client: the holder, and the next waiter
 ANSWER_BYTES_MAX = 65536
+TRIES_PER_ROUND = 10  # to find the leader behind a load balancer; then the client pauses
+
+# Each block has one connection. All blocks of a client share the slots for further ones: see `_Connections`.
+REQUEST_SLOTS = 40
+SPARE_SLOTS = 16
+ACQUIRE_SPARE_SLOTS = 24
 
 # All times are in seconds.
 TTL_MIN = 0.5  # the cluster's limit
@@ -80,6 +86,12 @@ class LockClient:
 
     The client finds the leader. If a request gets no answer, the client repeats it with the same ids, so it counts once.
     It also repeats a waiting request every 2 seconds over a new connection, in case a firewall has dropped the old one.
+    The URL of one TCP load balancer is enough. Give it a health check, so that it stops choosing a member that hangs.
+
+    The client needs one connection for each block that waits or holds, and about 80 more. The waiters take turns with those
+    80, and a holder never waits behind them. With hundreds of waiters for different locks, repeats are therefore rarer, and
+    their keep-alives can be late. A waiter whose session expires starts again at the end of the queue, so choose a longer
+    `ttl`: 15 seconds for 1,000 waiters, and more with far members or a load balancer.
 
     `ttl` is how long a lock outlives a process that has died or is paused: 0.5 to 300 seconds. `token` is the cluster's
     client token, if it has one. `label` names this client in `lockctl list`.
@@ -311,7 +323,7 @@ class _Request:
         if self._has_turn:
             self._has_turn.set()
         if self._session:
-            self._session.ended.set()
+            self._session.end()
 
     async def _run(self) -> None:
         keepers = []
@@ -327,7 +339,7 @@ class _Request:
                             self.grant.set_result(Grant(token, session))
                             await session.ended.wait()
                     finally:
-                        session.ended.set()
+                        session.end()
         except Exception as error:
             self.grant.set_exception(error)
         await asyncio.gather(*keepers)
@@ -361,12 +373,14 @@ class _Session:
 
     def __init__(self, request: _Request) -> None:
         self.ended = asyncio.Event()
+        self._wake = asyncio.Event()  # ends the pause between two keep-alives
         self._request = request
         self._cluster = request.client._cluster
         self._ttl = request.client._ttl
         self._path = f"/v1/sessions/{uuid.uuid4()}"
         self._renewed_at = -math.inf
         self._has_expired = False
+        self._was_granted = False
 
     async def open(self) -> None:
         request, client = self._request, self._request.client
@@ -396,6 +410,7 @@ class _Session:
                 raise LockTimeout(held) from None
             raise
         if answer.status == 201:
+            self._was_granted = True
             return None if self.has_ended() else int(answer.body["fencing_token"])
         if answer.reason in ("lock-held", "lock-wait-timeout"):
             raise LockTimeout(held)
@@ -407,18 +422,25 @@ class _Session:
     async def keep_alive_and_close(self) -> None:
         with suppress(LockError):
             while not self.has_ended():
-                if seconds := self.time_to_next_check(self._renewed_at + min(self._ttl / 3, KEEP_ALIVE_MAX)):
-                    await _wait_for_event(self.ended, seconds)
+                if (seconds := self._time_to_keep_alive()) > 0:
+                    self._wake.clear()
+                    await _background().wait(self._wake, seconds, lambda: self.has_ended() or self._time_to_keep_alive() <= 0)
                     continue
-                answer = await self._cluster.call(_Call("POST", f"{self._path}/keep-alive", {}, self.has_ended))
+                keep_alive = _Call("POST", f"{self._path}/keep-alive", {}, self.has_ended, is_urgent=lambda: self._was_granted)
+                answer = await self._cluster.call(keep_alive)
                 if answer.status != 200 or answer.body.get("broken", True):
                     break
                 self._renewed_at = answer.sent_at
         # First tell the caller, then the cluster, which grants the locks to the next client at once.
-        self.ended.set()
+        self.end()
         expired_at = _now() + self._ttl + ELECTION_TIME
+        close = _Call("DELETE", self._path, None, lambda: _now() > expired_at, is_urgent=lambda: self._was_granted)
         with suppress(LockError):
-            await self._cluster.call(_Call("DELETE", self._path, None, lambda: _now() > expired_at))
+            await self._cluster.call(close)
+
+    def end(self) -> None:
+        self.ended.set()
+        self._wake.set()
 
     def has_ended(self) -> bool:
         # Reads the clock itself: after a pause, the caller may run before the background thread.
@@ -429,6 +451,9 @@ class _Session:
     def time_to_next_check(self, until: float) -> float:
         """Returns 0 when the session has ended, or the time `until` has come."""
         return 0 if self.has_ended() else max(0, min(CHECK_EVERY, until - _now(), self._time_left()))
+
+    def _time_to_keep_alive(self) -> float:
+        return self._renewed_at + min(self._ttl / 3, KEEP_ALIVE_MAX) - _now()
 
     def _time_left(self) -> float:
         # Counts from the sending, and the cluster from the arrival. The margin is for clocks with different speeds.
@@ -457,7 +482,7 @@ class _Node(NamedTuple):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-@dataclass
+@dataclass(eq=False)
 class _Call:
     method: str
     path: str
@@ -465,9 +490,19 @@ class _Call:
     give_up: Callable[[], bool]  # also stops the wait for an answer
     retry_until: float = math.inf  # a round through the members that ends after this time is the last, unless a try is open
     wait: float = 0  # how long the leader may keep the call in its queue
+    is_urgent: Callable[[], bool] = lambda: False  # true for the calls of a holder
     tries: dict[asyncio.Task[_Answer], _Try] = field(default_factory=dict)  # those that are open, the oldest first
     begun: float = field(default_factory=time.monotonic)
     repeat_at: float = math.inf  # when the leader gets the call again, by `time.monotonic`
+    may_be_balanced: bool = False  # a follower has named no leader that this client can reach
+    changed: asyncio.Event = field(default_factory=asyncio.Event)  # a try has made progress, or the call has got a slot
+
+    async def close(self, tries: list[asyncio.Task[_Answer]]) -> None:
+        """Returns when the connections of `tries` are closed, so that their slots can be used again."""
+        for sending in tries:
+            del self.tries[sending]
+            sending.cancel()
+        await asyncio.gather(*tries, return_exceptions=True)
 
 
 @dataclass
@@ -476,6 +511,8 @@ class _Try:
 
     node: _Node
     due_at: float  # when the next member is asked, by `time.monotonic`
+    active_at: float  # when the try began, and later when its request was sent, by `time.monotonic`
+    is_sent: bool = False
 
 
 @dataclass
@@ -504,6 +541,64 @@ class _Answer:
         return _printable(f"{self.status} {self.reason}: {self.body.get('detail', '')}")
 
 
+class _Slots:
+    """Limits a number of connections. Calls get free slots in the order in which they have asked."""
+
+    def __init__(self, size: int) -> None:
+        self.queue: dict[_Call, None] = {}  # an ordered set
+        self._size = size
+        self._owners: list[_Call] = []  # one entry for each slot in use
+
+    def claim(self, call: _Call, count: int) -> bool:
+        """Sets how many slots `call` needs now. Returns whether it has them; if not, it is in the queue."""
+        while self._owners.count(call) > count:
+            self._owners.remove(call)
+        if self._owners.count(call) < count:
+            self.queue[call] = None
+        else:
+            self.queue.pop(call, None)
+        while self.queue and len(self._owners) < self._size:
+            first = next(iter(self.queue))
+            del self.queue[first]
+            self._owners.append(first)
+            first.changed.set()
+        return self._owners.count(call) == count
+
+
+class _Connections:
+    """Limits the connections of one client, so that waiters use up neither the process's files nor the background thread's time.
+
+    A call needs a request slot, unless it comes from a holder, or is an acquire that already waits at a member. It also needs a
+    spare slot for each connection beyond its first. Acquires with a wait have their own slots of both kinds: their repeats
+    would take all spare slots, and a new leader keeps their places for only 5 seconds.
+    """
+
+    def __init__(self) -> None:
+        self.probes: dict[_Node, asyncio.Task[None]] = {}
+        self._opens = _Slots(REQUEST_SLOTS)
+        self._requests = _Slots(REQUEST_SLOTS)
+        self._spares = _Slots(SPARE_SLOTS)
+        self._acquires = _Slots(REQUEST_SLOTS)
+        self._acquire_spares = _Slots(ACQUIRE_SPARE_SLOTS)
+
+    def spares(self, call: _Call) -> _Slots:
+        return self._acquire_spares if call.wait else self._spares
+
+    def claim(self, call: _Call, connections: int) -> bool:
+        """Sets how many connections `call` needs now. Returns whether it may have them."""
+        first = min(connections, 1)
+        # New sessions join the queue a few at a time. Behind a thousand of them, the keep-alives of waiters would be too late.
+        if call.method == "PUT" and not self._opens.claim(call, first):
+            return False
+        if call.wait:
+            is_sent = any(sent.is_sent for sent in call.tries.values())
+            has_first = self._acquires.claim(call, 0 if is_sent else first)
+        else:
+            has_first = self._requests.claim(call, 0 if call.is_urgent() else first)
+        has_others = self.spares(call).claim(call, connections - first)
+        return has_first and has_others
+
+
 class _Cluster:
     def __init__(self, nodes: list[_Node], token: str, tls: ssl.SSLContext | None, answer_time: float) -> None:
         if not nodes:
@@ -518,6 +613,7 @@ class _Cluster:
         self.measured_time = 0.0  # of the last answer to a request without a wait
         self._nodes = nodes
         self._leader = nodes[0]
+        self._unreachable: set[_Node] = set()  # those whose last try got no answer
         self._token = token
         self._tls = tls
         self._answer_time = answer_time
@@ -532,9 +628,15 @@ class _Cluster:
                     break
                 await asyncio.sleep(random.uniform(0.05, 0.15))  # an election may be in progress
         finally:
-            for sending in call.tries:
-                _cancel(sending)
+            await call.close(list(call.tries))
+            self._connections().claim(call, 0)
         raise _no_leader(self.failure or "no answer")
+
+    def _connections(self) -> _Connections:
+        by_cluster = _background().connections
+        if self not in by_cluster:
+            by_cluster[self] = _Connections()
+        return by_cluster[self]
 
     async def _ask_each_node(self, call: _Call) -> _Answer | None:
         nodes = list(dict.fromkeys([self._leader, *random.sample(self._nodes, len(self._nodes))]))
@@ -544,25 +646,56 @@ class _Cluster:
                 if (sending := await self._send_while_useful(node, call)) is None:
                     return None
                 node = call.tries.pop(sending).node  # another one, if its answer is late
+                # Behind a load balancer, the other tries at this address may be at a member that hangs. Do not wait for them.
+                for sent in call.tries.values():
+                    if sent.node == node:
+                        sent.due_at = -math.inf
                 answer = sending.result()
             except (OSError, ValueError, asyncio.TimeoutError, http.client.HTTPException) as error:
                 # The outcome is unknown. A retry is safe, because the cluster recognizes the ids.
                 self.failure = f"{node}: {_printable(str(error)) or 'no answer'}"
                 untrusted += isinstance(error, ssl.SSLCertVerificationError)
+                self._unreachable.add(node)
                 continue
+            self._unreachable.discard(node)
             if answer.is_final:
                 self._leader, self.failure = node, ""
                 return answer
+            leader = self._reachable_leader(answer)
+            if leader and leader not in nodes:
+                nodes.append(leader)  # last, because a follower also names a leader that has died
+            if answer.status == 421 and not leader and len(nodes) < TRIES_PER_ROUND:
+                # The address may be a load balancer, which passes the next connection to another member.
+                call.may_be_balanced = True
+                nodes.append(node)
+                continue
             self.failure = f"{node} answered {answer}"
             if self._tls and answer.reason == "not-leader":
                 self.failure += "; with https, the client needs the URL of every member"
-            # The leader may be missing from our list. It comes last, because a follower also names one that has died.
-            if (named := self._named_leader(answer)) and named not in self._nodes:
-                self._nodes.append(named)
-                nodes.append(named)
         if untrusted == len(nodes):
             raise LockError(f"no member has a trusted certificate; check the URLs, or pass `ssl_context` ({self.failure})")
         return None
+
+    def _reachable_leader(self, answer: _Answer) -> _Node | None:
+        """Returns the leader that a follower names, if it is in our list. A new address is first tried in the background."""
+        named = self._named_leader(answer)
+        if named is None or named in self._nodes:
+            return named
+        probes = self._connections().probes
+        if named not in probes:
+            probes[named] = asyncio.create_task(self._probe(named))
+        return None
+
+    async def _probe(self, node: _Node) -> None:
+        """Adds `node` to our list if it accepts a connection. No call waits for that, because a firewall may drop the packets."""
+        try:
+            _, writer = await self._connect(node)
+            writer.transport.abort()
+            self._nodes.append(node)
+        except (OSError, asyncio.TimeoutError):
+            await asyncio.sleep(self._answer_time)  # or each 421 would start a new probe
+        finally:
+            del self._connections().probes[node]
 
     def _named_leader(self, answer: _Answer) -> _Node | None:
         # A member names the address behind the TLS proxy. A request to it would show the token and the session's id.
@@ -577,37 +710,82 @@ class _Cluster:
         """Asks `node`, unless an open try there still has time. Returns the first try of the call that ends, at any member."""
         leader = self._leader
         current = next((sent for sent in call.tries.values() if sent.node == node and sent.due_at > time.monotonic()), None)
-        # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
-        while not call.give_up() and self._leader in (leader, node):
-            if current is None:
-                current = self._start_try(node, call)
+        was_urgent = call.is_urgent()
+
+        def is_useful() -> bool:
+            # A paused leader does not close its connections. So stop waiting when a keep-alive has found a new leader.
+            # Also start again when a waiter has become the holder, because its call then needs no request slot.
+            return not call.give_up() and self._leader in (leader, node) and call.is_urgent() == was_urgent
+
+        def is_late() -> bool:
+            return current is not None and time.monotonic() >= current.due_at
+
+        def has_work() -> bool:
+            return not is_useful() or is_late() or bool(self._tries_to_close(call))
+
+        while is_useful():
+            await call.close(self._tries_to_close(call))
             # A firewall can forget a connection, and then drops its packets without an error. A new connection still works.
-            if time.monotonic() >= call.repeat_at:
-                self._start_try(self._leader, call)
-            timeout = min(CHECK_EVERY, call.repeat_at - time.monotonic())
-            ended, _ = await asyncio.wait(call.tries, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
-            if ended:
-                return next(sending for sending in call.tries if sending in ended)
-            if time.monotonic() >= current.due_at:
+            time_to_repeat = call.repeat_at - time.monotonic()
+            if current and time_to_repeat > 0:
+                self._connections().claim(call, len(call.tries))
+            elif self._connections().claim(call, len(call.tries) + 1):
+                started = self._start_try(self._leader if current else node, call)
+                current = current or started
+                continue
+            if not any(sending.done() for sending in call.tries):
+                call.changed.clear()
+                timeout = time_to_repeat if time_to_repeat > 0 else math.inf
+                await _background().wait(call.changed, timeout, has_work)
+            for sending in call.tries:
+                if sending.done():
+                    return sending
+            if is_late():
                 raise asyncio.TimeoutError
         return None
+
+    def _tries_to_close(self, call: _Call) -> list[asyncio.Task[_Answer]]:
+        """Chooses the tries that make room for new ones. While spare slots are free, most stay open for a late answer."""
+        tries = list(call.tries)
+        if not tries or any(sending.done() for sending in tries):
+            return []
+        newest = call.tries[tries[-1]]
+        has_had_time = time.monotonic() - newest.active_at >= max(self._answer_time, 2 * self.measured_time)
+        without_slot = self._connections().spares(call).queue
+        if not call.wait:
+            # The next try replaces this one. So a keep-alive gets a new connection, even if no slot becomes free.
+            return tries[-1:] if call in without_slot and has_had_time else []
+
+        # An acquire leaves the queue when all its connections are closed. So one that has reached the leader must stay open.
+        if newest.node in self._unreachable:
+            if call in without_slot and newest.node != self._leader:
+                return tries[-1:]
+        elif without_slot and newest.is_sent and has_had_time:
+            return tries[:-1]  # a follower would have answered the newest try by now
+        # The first try and the two newest stay open, because any of them may have been lost on its way.
+        at_same_node = [sending for sending in tries if call.tries[sending].node == newest.node]
+        return at_same_node[1:-2]
 
     def _start_try(self, node: _Node, call: _Call) -> _Try:
         """Sends the call over a new connection. If `node` is the leader, also sets the time of the next repeat."""
         now = time.monotonic()
         if node == self._leader:
-            # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to its log.
-            wait_left = call.begun + call.wait - now
-            call.repeat_at = now + max(self._answer_time, min(wait_left, 2 * self._answer_time))
-        if call.wait:
-            # An acquire leaves the queue when all its connections are closed. So the first one stays open, and also the
-            # latest one, because the member may have ended the first with an answer that was lost.
-            for sending in [sending for sending, sent in call.tries.items() if sent.node == node][1:-1]:
-                del call.tries[sending]
-                _cancel(sending)
-        started = _Try(node, now + self._answer_time)
-        call.tries[asyncio.create_task(self._send(started, call))] = started
+            call.repeat_at = now + self._time_between_repeats(call)
+        started = _Try(node, due_at=now + self._answer_time, active_at=now)
+        sending = asyncio.create_task(self._send(started, call))
+        sending.add_done_callback(lambda _: call.changed.set())
+        call.tries[sending] = started
         return started
+
+    def _time_between_repeats(self, call: _Call) -> float:
+        if call.wait:
+            # A waiting acquire is repeated half as often, because each repeat costs the cluster a write to its log.
+            wait_left = call.begun + call.wait - time.monotonic()
+            return max(self._answer_time, min(wait_left, 2 * self._answer_time))
+        if call.may_be_balanced:
+            # A load balancer can choose a member that hangs several times in a row, so a keep-alive needs more tries.
+            return max(self._answer_time / 4, min(2 * self.measured_time, self._answer_time))
+        return self._answer_time
 
     async def _send(self, current: _Try, call: _Call) -> _Answer:
         node, begun = current.node, time.monotonic()
@@ -618,9 +796,15 @@ class _Cluster:
             lines.append(f"Authorization: Bearer {self._token}")
         reader, writer = await self._connect(node)
         try:
+            if asyncio.current_task() not in call.tries:  # before Python 3.12, `asyncio.wait_for` can lose a cancellation
+                raise asyncio.CancelledError
             sent_at = _now()
             current.due_at = time.monotonic() + call.wait + self._answer_time
             writer.write("\r\n".join([*lines, "", body]).encode("latin-1"))
+            current.active_at = time.monotonic()
+            current.is_sent = True
+            if call.wait:
+                call.changed.set()  # it can release its request slot now
             # Only the first byte may take as long as the wait. The rest has one limit, however slowly it arrives.
             first = await asyncio.wait_for(reader.read(1), call.wait + self._answer_time + LATE_ANSWER_TIME)
             answer = await asyncio.wait_for(_read_answer(reader, first, sent_at), self._answer_time)
@@ -644,11 +828,6 @@ class _Cluster:
             except (OSError, asyncio.TimeoutError) as error:
                 failure = error
         raise failure
-
-
-def _cancel(sending: asyncio.Task[_Answer]) -> None:
-    sending.cancel()
-    sending.add_done_callback(lambda task: task.cancelled() or task.exception())  # or asyncio would log a late error
 
 
 def _no_leader(failure: str) -> LockUnavailable:
@@ -703,6 +882,9 @@ class _Background:
         self.mutex = threading.RLock()
         self.queues: dict[tuple[LockClient, frozenset[str]], list[asyncio.Event]] = {}
         self.closing: set[Future[None]] = set()
+        self.connections: weakref.WeakKeyDictionary[_Cluster, _Connections] = weakref.WeakKeyDictionary()
+        self._conditions: dict[asyncio.Event, Callable[[], bool]] = {}
+        self._checker: asyncio.Task[None] | None = None
         self._lookups: dict[str, Future[list[str]]] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
 
@@ -717,6 +899,26 @@ class _Background:
     def finish_before_exit(self, closed: Future[None]) -> None:
         self.closing.add(closed)
         closed.add_done_callback(self.closing.discard)
+
+    async def wait(self, wake: asyncio.Event, timeout: float, condition: Callable[[], bool]) -> None:
+        """Waits for `wake`. Sets it after `timeout`, or when `condition` has become true."""
+        self._conditions[wake] = condition
+        if self._checker is None or self._checker.done():
+            self._checker = asyncio.create_task(self._check_conditions())
+        timer = asyncio.get_running_loop().call_later(min(timeout, WAIT_MAX), wake.set)
+        try:
+            await wake.wait()
+        finally:
+            timer.cancel()
+            del self._conditions[wake]
+
+    async def _check_conditions(self) -> None:
+        # One task checks for all. If a thousand waiters woke up to check for themselves, no time would be left for requests.
+        while self._conditions:
+            await asyncio.sleep(CHECK_EVERY)
+            for wake, condition in self._conditions.items():
+                if condition():
+                    wake.set()
 
     async def addresses(self, host: str, timeout: float) -> list[str]:
         """Uses one short-lived thread for each name. The threads of asyncio refuse work once the main thread has ended."""
