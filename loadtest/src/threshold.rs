@@ -173,9 +173,7 @@ impl Threshold {
 fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
     match (name, figures.tickets?) {
         ("oversold", tickets) if tickets.contested == 0 => Some("no buyers have competed for a last seat"),
-        ("double_charged", tickets) if tickets.double_clicks == 0 => {
-            Some("no buyer bought with a double click")
-        }
+        ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click has tested it"),
         _ => None,
     }
 }

@@ -69,8 +69,13 @@ impl CommandLine {
     }
 
     /// Keeps only the flags that choose the shop.
-    pub(crate) fn for_same_shop(mut self) -> Self {
-        self.flags.retain(|(flag, _)| OF_SHOP.contains(&flag.as_str()));
+    pub(crate) fn for_same_shop(self) -> Self {
+        self.for_same_shop_with(&[])
+    }
+
+    /// Keeps the flags that choose the shop, and these.
+    pub(crate) fn for_same_shop_with(mut self, names: &[&str]) -> Self {
+        self.flags.retain(|(flag, _)| OF_SHOP.contains(&flag.as_str()) || names.contains(&flag.as_str()));
         self
     }
 

@@ -47,7 +47,10 @@ impl Curve {
     pub(super) fn story(&self, report: &ExperimentReport, is_slow_shop: bool, line: CommandLine) -> Story {
         let Finding { outcome, answer, .. } = self.finding(report);
         let with_delay = || {
-            let line = line.clone().for_same_shop().with("experiments", "traffic");
+            let line = line
+                .clone()
+                .for_same_shop_with(&["quick", "rates", "capacity"])
+                .with("experiments", "traffic");
             Next::new(
                 "To see a shop that is slower between read and write",
                 &line.with("widen-ms", SUGGESTED_DELAY_MS),

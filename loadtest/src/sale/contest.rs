@@ -48,7 +48,8 @@ pub(super) fn contested(plan: &Plan, records: &[Record]) -> usize {
 pub(super) fn double_clicks(records: &[Record]) -> usize {
     let mut first_clicks = HashMap::new();
     let mut count = 0;
-    for second in records.iter().filter(|it| !is_error(&it.answer)) {
+    // A click that found no seat could not be charged, whatever protects the money.
+    for second in records.iter().filter(|it| !is_error(&it.answer) && !it.answer.is_sold_out()) {
         let Some(first) = first_clicks.insert(second.index, second) else { continue };
         let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
         count += usize::from(overlap && (is_sale(&first.answer) || is_sale(&second.answer)));
@@ -88,7 +89,7 @@ impl Advice {
     /// Returns the command of a sale that follows this advice. `line` is that of the sale with this plan.
     pub(super) fn apply(&self, plan: &Plan, mut line: CommandLine) -> CommandLine {
         if self.replaces_load {
-            line = line.for_same_shop().with("strategy", plan.strategy);
+            line = line.for_same_shop_with(&["double-clicks"]).with("strategy", plan.strategy);
             if let Some(strategy) = plan.charge_strategy {
                 line = line.with("charge-strategy", strategy);
             }
@@ -150,6 +151,7 @@ mod tests {
             ([&sale, &sale], 0, 10, 0),
             ([&sale, &sale], 1, 0, 0),
             ([&sale, &busy], 0, 0, 0),
+            ([&sale, &sold_out], 0, 0, 0),
             ([&sold_out, &waits], 0, 0, 0),
         ] {
             let record = |buyer, sent_ms, answer: &Answer| {

@@ -126,7 +126,7 @@ impl Facts<'_> {
             settings.dedup();
         }
         if why.is_empty() {
-            why.push(format!("A race has left wrong records: {}.", briefly(&self.report.reason)));
+            why.push(format!("The shop's records show: {}.", briefly(&self.report.reason)));
         }
         let settings = if settings.is_empty() { "these settings".to_owned() } else { settings.join(" and ") };
         why.push(format!("This damage is expected with {settings}."));
@@ -137,7 +137,10 @@ impl Facts<'_> {
     fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, Next) {
         if self.tickets.contested == 0 {
             let why = format!("No seat was oversold, but that proves nothing: {}.", self.advice.why);
-            return (vec![why], Next::new("To test the protection", &self.advice.apply(self.plan, line)));
+            return (
+                vec![why],
+                Next::new("To let buyers compete for the last seats", &self.advice.apply(self.plan, line)),
+            );
         }
         if !self.plan.strategy.never_oversells() {
             let why = format!(
@@ -174,6 +177,10 @@ impl Facts<'_> {
     /// Returns the same sale with a lock wherever its protection promises nothing.
     fn protected(&self, mut line: CommandLine) -> CommandLine {
         if !self.plan.strategy.never_oversells() {
+            // With seats for all, the lock could show nothing.
+            if self.tickets.contested == 0 {
+                line = self.advice.apply(self.plan, line);
+            }
             line = line.with("strategy", Strategy::Raft);
         }
         // Without its own setting, the money gets the lock from the strategy.
