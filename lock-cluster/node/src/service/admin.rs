@@ -93,7 +93,11 @@ impl<R: ServiceRt> LockService<R> {
     /// its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is lowered to it.
     pub(super) async fn continue_above(&self, seen: FencingToken) -> Result<(), Problem> {
         let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
-        let last = self.inner.replica.look(LockState::last_token);
+        if floor <= self.inner.replica.look(LockState::last_token) {
+            return Ok(());
+        }
+        // That state can lag, for example after a restart. Only the leader's confirmed state shows a loss.
+        let last = self.last_token().await?;
         if floor > last {
             tracing::warn!(%last, %floor, "a client has seen higher fencing tokens: continuing above them");
             self.raise_token_floor(floor).await?;

@@ -52,3 +52,25 @@ async fn followers_send_clients_to_the_new_address_of_the_leader() {
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_lags_does_not_warn_of_lost_fencing_tokens() {
+    const WARNING: &str = "a client has seen higher fencing tokens";
+    let mut fleet = Fleet::new();
+    fleet.start_all().await;
+    fleet.kill(2).await;
+    fleet.grants().await;
+    fleet.kill_all().await;
+    fleet.start(2, &[]);
+    let url = format!("{}/v1/sessions/{}", fleet.url(2), uuid::Uuid::now_v7());
+    let body = serde_json::json!({ "ttl_ms": 5000, "token_floor": 1 });
+    let open = async || service_kit::http_client().put(&url).json(&body).send().await.ok();
+    assert_eq!(eventually(SOON, "an answer", open).await.status(), 503);
+    fleet.start_all().await;
+    fleet.grants().await;
+    assert!(!fleet.log(2).contains(WARNING), "{}", fleet.log(2));
+
+    let client = LockClient::connect(ClientConfig { token_floor: 100, ..fleet.client_config(None) }).await;
+    client.expect("a client").check(SOON).await.expect("a session");
+    fleet.says(&[0, 1, 2], WARNING).await;
+}
