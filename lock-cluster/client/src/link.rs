@@ -19,6 +19,8 @@ pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
 /// Calls wait for a new pipe until it is this old, so a missing machine does not use up their time.
 const WAIT_MAX: Duration = Duration::from_millis(800);
+/// The same for an address that only a member has named. Behind a load balancer, it never answers.
+const NAMED_WAIT_MAX: Duration = Duration::from_millis(200);
 /// When the task gives up: after four round trips of the slowest network that the members support.
 const OPEN_MAX: Duration = Duration::from_secs(8);
 const TOO_SLOW: &str = "no connection in time";
@@ -49,6 +51,15 @@ impl Link {
             _ => None,
         };
         Self { opened, wait_until: Instant::now() + WAIT_MAX, rejection, task }
+    }
+
+    /// Lets calls wait less for this link, because its address is not a configured one.
+    pub(crate) fn shorten_wait(&mut self) {
+        self.wait_until = Instant::now() + NAMED_WAIT_MAX;
+    }
+
+    pub(crate) fn is_opening(&self) -> bool {
+        !self.opened.initialized()
     }
 
     pub(crate) fn has_failed(&self) -> bool {

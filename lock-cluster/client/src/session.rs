@@ -115,7 +115,7 @@ impl Session {
             self.until(|state| state.pauses == 0).await;
             let call = self.change(|rules| rules.keep_alive(clock::now()));
             let time = (self.look(rules::Session::ttl) / 4).clamp(KEEP_ALIVE_MIN, KEEP_ALIVE_MAX);
-            match transport.call(Instant::now() + self.time_left(), || (call.clone(), time)).await {
+            match transport.keep_alive(Instant::now() + self.time_left(), call, time).await {
                 Ok(Answered { answer, sent_at, .. }) => {
                     if let Err(problem) = &answer {
                         tracing::warn!(%problem, "the lock cluster rejected a keep-alive");

@@ -6,12 +6,15 @@
 //!
 //! The time of a try only decides when the next member is asked. It ends neither the try ([`Tries`]) nor a
 //! connection that is being opened ([`Link`]). So the same times work at any distance.
+//!
+//! A URL may be that of a load balancer. Then the only way to another member is a new connection to the same
+//! URL. A link that is replaced for that reason stays open until its calls have ended.
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lock_api::{Answer, BATCHING_DELAY, Call, Done, Leader, PATH, PROTOCOL, Problem, Reason};
@@ -19,7 +22,7 @@ use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, Upgraded, he
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::clock;
 use crate::config::ClientConfig;
@@ -32,7 +35,9 @@ use crate::tries::Tries;
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// Connections that are being opened for one pipe at the same time.
-const OPENINGS_MAX: usize = 4;
+const OPENINGS_MAX: usize = 8;
+/// The first pause between them behind a load balancer, which can choose a member that hangs again and again.
+const BALANCED_PAUSE: Duration = Duration::from_millis(50);
 /// How often a pipe checks its member. A keep-alive leaves after a third of the time to live, and two checks
 /// notice a silent connection. So two fifths of that time are left for a new one.
 const CHECKS_PER_TTL: u32 = 10;
@@ -57,6 +62,8 @@ pub(crate) struct Transport {
     has_batching_delay: bool,
     nodes: watch::Sender<Nodes>,
     links: Mutex<BTreeMap<NodeUrl, Arc<Link>>>,
+    /// Whether this client has needed a new connection to reach another member.
+    may_be_balanced: AtomicBool,
     answer_time_ms: AtomicU64,
     last_failure: Mutex<Option<String>>,
     silence: Silence,
@@ -68,7 +75,14 @@ impl Transport {
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
-        let builder = || Client::builder().tcp_nodelay(true).no_proxy().connect_timeout(CONNECT_MAX);
+        // Without a pool: behind a load balancer, a reused connection would always lead to the same follower.
+        let builder = || {
+            Client::builder()
+                .tcp_nodelay(true)
+                .no_proxy()
+                .connect_timeout(CONNECT_MAX)
+                .pool_max_idle_per_host(0)
+        };
         // reqwest builds no client on a machine without CA certificates, although plain HTTP needs none.
         let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
         Ok(Self {
@@ -77,6 +91,7 @@ impl Transport {
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
             links: Mutex::default(),
+            may_be_balanced: AtomicBool::new(false),
             answer_time_ms: AtomicU64::new(0),
             last_failure: Mutex::default(),
             silence: Silence {
@@ -119,6 +134,34 @@ impl Transport {
         let (answer, in_doubt) = self.ask_nodes(deadline, send).await?;
         let sent_at = answer.as_ref().map_or(Duration::ZERO, |(_, sent_at)| *sent_at);
         Ok(Answered { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
+    }
+
+    /// Sends a keep-alive. If it has no answer after `time`, another member is asked, too: the leader may be
+    /// cut off from its followers. With only one URL, that needs a new connection.
+    pub(crate) async fn keep_alive(
+        &self,
+        deadline: Instant,
+        call: Call,
+        time: Duration,
+    ) -> Result<Answered, LockError> {
+        let send = || self.call(deadline, || (call.clone(), time));
+        if !self.has_one_url() {
+            return send().await;
+        }
+        let over_new_connections = async {
+            sleep(time).await;
+            loop {
+                self.links().retain(|_, link| link.is_opening());
+                if let Ok(answered) = timeout(time, send()).await {
+                    return answered;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            answered = send() => answered,
+            answered = over_new_connections => answered,
+        }
     }
 
     /// Asks one member after the other until there is an answer or the deadline has passed. The `bool` says
@@ -190,16 +233,44 @@ impl Transport {
         if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
             self.answer_time_ms.store(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
+        if answer.as_ref().is_err_and(|problem| self.needs_new_connection(problem)) {
+            self.may_be_balanced.store(true, Ordering::Relaxed);
+            self.links().retain(|_, other| !Arc::ptr_eq(other, &link));
+        }
         Ok(answer.map(|done| (done, sent_at)))
+    }
+
+    /// Whether the member with this answer does not lead, and no other configured URL may lead to the leader.
+    fn needs_new_connection(&self, problem: &Problem) -> bool {
+        let does_not_lead = matches!(problem.reason, Reason::NotLeader | Reason::NoLeader);
+        let names_unknown_url =
+            problem.leader.as_ref().is_some_and(|leader| !self.is_configured(&leader.client_url));
+        does_not_lead && (self.has_one_url() || names_unknown_url)
+    }
+
+    fn has_one_url(&self) -> bool {
+        self.nodes.borrow().urls().len() == 1
+    }
+
+    fn is_configured(&self, url: &str) -> bool {
+        self.nodes.borrow().urls().iter().any(|configured| **configured == *url)
+    }
+
+    fn links(&self) -> MutexGuard<'_, BTreeMap<NodeUrl, Arc<Link>>> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the link that all calls to `node` share. Replaces one that has failed.
     fn link(&self, node: NodeUrl) -> Arc<Link> {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links();
         match links.get(&node) {
             Some(link) if !link.has_failed() => link.clone(),
             failed => {
-                let link = Arc::new(Link::open(self.open_pipe(&node), failed.map(Arc::as_ref)));
+                let mut link = Link::open(self.open_pipe(&node), failed.map(Arc::as_ref));
+                if !self.is_configured(&node) {
+                    link.shorten_wait();
+                }
+                let link = Arc::new(link);
                 links.insert(node, link.clone());
                 link
             }
@@ -213,7 +284,9 @@ impl Transport {
             request = request.header("prefer", BATCHING_DELAY);
         }
         let (request, silence) = (Arc::new(request), self.silence.clone());
-        let connect = move || connect(request.clone(), silence.check_every);
+        let may_be_balanced = self.may_be_balanced.load(Ordering::Relaxed);
+        let first_pause = if may_be_balanced { BALANCED_PAUSE } else { silence.check_every };
+        let connect = move || connect(request.clone(), first_pause, silence.check_every);
         async move {
             let connected = connect().await?;
             let reconnect = move || {
@@ -226,8 +299,8 @@ impl Transport {
 }
 
 /// Opens a connection for a pipe. It can be silent, too, or have lost its first packet. So another
-/// one begins after each `pause`, and the first result counts.
-async fn connect(request: Arc<RequestBuilder>, pause: Duration) -> Reply<Upgraded> {
+/// one begins after each `pause`, which grows up to `pause_max`. The first result counts.
+async fn connect(request: Arc<RequestBuilder>, mut pause: Duration, pause_max: Duration) -> Reply<Upgraded> {
     let mut openings = JoinSet::new();
     loop {
         if openings.len() < OPENINGS_MAX {
@@ -236,6 +309,7 @@ async fn connect(request: Arc<RequestBuilder>, pause: Duration) -> Reply<Upgrade
         if let Ok(Some(opened)) = timeout(pause, openings.join_next()).await {
             return opened.map_err(|stopped| stopped.to_string())?;
         }
+        pause = (pause * 3 / 2).min(pause_max);
     }
 }
 

@@ -6,7 +6,6 @@ use lock_api::frame::{FrameReader, decode, put};
 use lock_api::{Granted, Opened, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Request};
 use lock_core::{FencingToken, SessionId};
 use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex, split};
-use tokio::time::sleep;
 
 use super::*;
 use crate::LockClient;

@@ -8,6 +8,7 @@ mod admin;
 mod api;
 mod backup;
 mod bad_input;
+mod balancer;
 mod cancelled;
 mod client;
 mod cluster;

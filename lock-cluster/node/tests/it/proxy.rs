@@ -11,7 +11,7 @@ use tokio::task::AbortHandle;
 
 const PACKET_BYTES: usize = 1_400;
 
-/// Passes connections on to one node.
+/// Passes connections on to one node, or to several in turn.
 pub(crate) struct Proxy {
     url: String,
     state: Arc<State>,
@@ -40,15 +40,21 @@ struct State {
 
 impl Proxy {
     pub(crate) async fn to(url: &str) -> Self {
-        let node = url.strip_prefix("http://").expect("a plain URL").to_owned();
+        Self::in_turn(&[url.to_owned()]).await
+    }
+
+    /// A load balancer without health checks.
+    pub(crate) async fn in_turn(urls: &[String]) -> Self {
+        let nodes = Vec::from_iter(urls.iter().map(|url| url.replace("http://", "")));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let state = Arc::new(State::default());
         let passing = state.clone();
         let task = tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                let (state, node) = (passing.clone(), node.clone());
-                state.accepted.fetch_add(1, Ordering::SeqCst);
+                let state = passing.clone();
+                let turn = state.accepted.fetch_add(1, Ordering::SeqCst) as usize;
+                let node = nodes[turn % nodes.len()].clone();
                 tokio::spawn(async move {
                     let mut cut = state.cuts.subscribe();
                     tokio::select! {

@@ -1,0 +1,88 @@
+//! The Rust client, when one load balancer is its only way to the members.
+#![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use lock_client::{ClientConfig, ClusterClient, Grant, LockClient};
+use serde_json::json;
+use testkit::{LockCluster, eventually};
+use tokio::net::TcpListener;
+
+use crate::cluster::{SOON, TTL};
+use crate::proxy::Proxy;
+
+struct Balanced {
+    cluster: LockCluster,
+    /// Where the members really listen.
+    urls: Vec<String>,
+    balancer: Proxy,
+    /// The address that the members name as theirs. It never answers.
+    _unreachable: TcpListener,
+}
+
+impl Balanced {
+    async fn start() -> Self {
+        let unreachable = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let urls = Mutex::new(Vec::new());
+        let cluster = LockCluster::start_with(3, |config| {
+            urls.lock().unwrap().push(format!("http://{}", config.client_addr));
+            config.enable_faults = true;
+            for member in &mut config.members {
+                member.client_addr = unreachable.local_addr().unwrap().to_string();
+            }
+        })
+        .await;
+        let urls = urls.into_inner().unwrap();
+        Self { cluster, balancer: Proxy::in_turn(&urls).await, urls, _unreachable: unreachable }
+    }
+
+    fn config(&self, ttl: Duration) -> ClientConfig {
+        ClientConfig { ttl, ..ClientConfig::new([self.balancer.url()]) }
+    }
+
+    async fn hold(&self, name: &str, ttl: Duration) -> (LockClient, Grant) {
+        let client = LockClient::connect(self.config(ttl)).await.unwrap();
+        let grant = client.acquire(&[name.to_owned()], SOON).await.unwrap();
+        (client, grant)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_find_the_leader_also_during_a_rolling_restart() {
+    let mut balanced = Balanced::start().await;
+    // The second client begins at the member after the leader.
+    let holders = [balanced.hold("a", TTL).await, balanced.hold("b", TTL).await];
+    for at in 0..3 {
+        balanced.cluster.stop(at).await;
+        for (client, _) in &holders {
+            client.check(SOON).await.unwrap();
+        }
+        balanced.cluster.launch(at).await;
+    }
+    let tool = ClusterClient::new(balanced.config(TTL)).unwrap();
+    assert_eq!(tool.locks("", 10).await.unwrap().locks.len(), 2);
+}
+
+/// A leader that is cut off keeps a command for 10 seconds, which is longer than this session has left.
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_alive() {
+    let ttl = Duration::from_secs(14);
+    let balanced = Balanced::start().await;
+    let (_client, grant) = balanced.hold("a", ttl).await;
+    let pause = grant.pause_keep_alive();
+    let deadline = grant.deadline();
+    tokio::time::sleep(ttl / 3).await;
+    let leader = &balanced.urls[balanced.cluster.leader().await];
+    for id in 1..=3 {
+        let cut = service_kit::http_client().put(format!("{leader}/v1/faults/raft.peer/{id}"));
+        cut.json(&json!({ "effect": "error=503" })).send().await.unwrap().error_for_status().unwrap();
+    }
+    drop(pause);
+    eventually(SOON, "a keep-alive at the new leader", async || {
+        assert!(!grant.is_lost());
+        (grant.deadline() > deadline + ttl / 4).then_some(())
+    })
+    .await;
+}
