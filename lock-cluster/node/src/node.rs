@@ -28,7 +28,7 @@ use crate::faults::NodeFaults;
 use crate::folder::Folder;
 use crate::raft::log::LogStore;
 use crate::raft::log::disk::DiskLog;
-use crate::raft::peer::{Founding, Key, Own, PeerNetwork, PeerPort, Peers, stand_by};
+use crate::raft::peer::{Founding, Key, Mark, Own, PeerNetwork, PeerPort, Peers, stand_by};
 use crate::raft::snapshot::{self, SnapshotDir};
 use crate::raft::{AddressBook, Consensus, Identity, LOST_DATA_HELP, SNAPSHOT_EVERY, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
@@ -49,6 +49,7 @@ pub struct Node {
     api: http::Api,
     clients: Running,
     peers: Arc<Peers>,
+    mark: Mark,
     /// They serve the peer port, ask the members about the cluster, and watch the members and the disk.
     tasks: [JoinHandle<()>; 3],
 }
@@ -57,7 +58,8 @@ impl Node {
     /// Binds both ports, opens the disk, takes part in the cluster and serves clients.
     ///
     /// # Errors
-    /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged.
+    /// The configuration is refused, a port or the directory is in use, or the data on the disk is damaged
+    /// or known to be an older copy.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Self::start_from(NodeSetup::new(config))
     }
@@ -103,17 +105,28 @@ impl Node {
         let folder =
             Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
         let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
+        let mark = Mark::in_directory(dir);
+        let refusal = mark.refusal(identity.peer_id().disk, log.state()?, snapshots.last());
+        if let Some(why) = refusal.with_context(in_dir)? {
+            log.close();
+            anyhow::bail!("member {} must not start: {why}.\n{}", me.id, steps_to_rejoin(&me, &mark));
+        }
 
         let (replica, clock) = (Arc::new(Replica::default()), Arc::new(ClusterClock::default()));
         let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
         let key = Key::new(config.peer_secret.as_ref());
         let members = nodes(&config.members);
         let book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
-        let own =
-            Own { member: me.clone(), identity: identity.clone(), log: log.clone(), addresses: book.clone() };
+        let own = Own {
+            member: me.clone(),
+            identity: identity.clone(),
+            log: log.clone(),
+            addresses: book.clone(),
+            mark: mark.clone(),
+        };
         let peers = Arc::new(Peers::new(Some(own)));
         let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
-            .with(addresses, timing);
+            .with(book.clone(), timing);
         let consensus = Consensus::start_with_timing(
             config.id,
             &config.members,
@@ -126,12 +139,8 @@ impl Node {
         // Only `peers` knows for how long no leader has sent anything.
         let contact = peers.clone();
         let consensus = consensus.await?.with_addresses(book).with_silence(move || contact.silence());
-        // From now on `peers` knows the disks that the log records.
+        // From now on `peers` knows the disks and the addresses that the log records.
         peers.read_log(consensus.raft().metrics());
-        if let Err(error) = network.note_move(consensus.logged_members()) {
-            consensus.shutdown().await;
-            return Err(error);
-        }
         if let Some(cluster) = consensus.cluster() {
             // Writes the cluster's id if a founder crashed before it was written. Fails if the log is another cluster's.
             identity.join(cluster).with_context(in_dir)?;
@@ -179,6 +188,7 @@ impl Node {
             api,
             clients,
             peers,
+            mark,
             tasks,
         })
     }
@@ -206,7 +216,7 @@ impl Node {
             biased;
             why = self.peers.expelled() => match self.is_among_all {
                 true => why,
-                false => format!("{why}.\n{}", steps_to_rejoin(&self.me)),
+                false => format!("{why}.\n{}", steps_to_rejoin(&self.me, &self.mark)),
             },
             why = self.consensus.stopped() => why,
         }
@@ -250,14 +260,15 @@ async fn leave_without_data(folder: Folder, peers: Arc<Peers>, consensus: Consen
 }
 
 /// Says how a member that has lost its disk returns to the cluster, with commands to copy.
-fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member) -> String {
+fn steps_to_rejoin(Member { id, peer_addr, client_addr }: &Member, mark: &Mark) -> String {
+    let last_resort = mark.last_resort().map(|text| text + "\n").unwrap_or_default();
     format!(
         "If its newest data still exists, put it back, and start this program again. Only if that data is \
          lost, and while the other members run:\n  \
          1. lockctl members remove {id}\n  \
          2. Move its data directory aside, and start this program again.\n  \
          3. lockctl members add {id} --peer-addr {peer_addr} --client-addr {client_addr}\n\
-         See {LOST_DATA_HELP}"
+         {last_resort}See {LOST_DATA_HELP}"
     )
 }
 

@@ -14,6 +14,7 @@ mod founding;
 mod hand_over;
 mod large;
 mod operations;
+mod site;
 mod trouble;
 mod waiting;
 

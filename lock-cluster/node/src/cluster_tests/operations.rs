@@ -1,18 +1,18 @@
 //! What operators do with a cluster, in generated order: restart, copy, try a copy, restore, add,
-//! remove, move and clean up.
+//! remove, move and clean up. One member may be down meanwhile, and members start in any order.
 //!
 //! After each step the cluster must grant a lock, and no member may have stopped. The token must be
 //! higher than all earlier ones, except for those that were granted after a backup that was restored.
 
 use std::fs;
-use std::path::Path;
 
 use clap::ValueEnum;
 use futures::{FutureExt as _, StreamExt as _};
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::site::{Site, copy_of, on_free_ports};
 use super::*;
 
 const STEPS: usize = 8;
@@ -22,13 +22,15 @@ const SEEDS: std::ops::Range<u64> = 0..200;
 enum Step {
     RestartOne,
     RestartAll,
+    /// The member stays down until the next step of this kind.
+    TakeDown,
     Copy,
     /// Runs the backup at other ports, and starts the originals while it runs.
     TryCopyFirst,
     /// Runs the backup at other ports, while the originals run.
     TryCopy,
     RestoreAll,
-    /// A mistake, which is refused and then undone.
+    /// A mistake, which is refused. The operator first restarts all members, and only then undoes it.
     RestoreOne,
     Add,
     /// The process of the removed member keeps running.
@@ -36,69 +38,6 @@ enum Step {
     MoveOne,
     MoveAll,
     RemoveEmptyFolders,
-}
-
-/// A cluster, and the last token that it has granted.
-struct Site {
-    cluster: Cluster,
-    token: u64,
-}
-
-impl Site {
-    /// Returns a copy that does not run. The members must be stopped.
-    fn copy(&self) -> Self {
-        let Cluster { members, founders, dirs, secret, .. } = &self.cluster;
-        let (dirs, nodes) = (dirs.iter().map(copy_of).collect(), members.iter().map(|_| None).collect());
-        let cluster =
-            Cluster { members: members.clone(), founders: *founders, dirs, nodes, secret: secret.clone() };
-        Self { cluster, token: self.token }
-    }
-
-    async fn stop(&mut self) {
-        futures::future::join_all(self.cluster.nodes.iter_mut().filter_map(Option::take).map(Node::shutdown))
-            .await;
-    }
-
-    async fn start(&mut self) {
-        for at in 0..self.cluster.members.len() {
-            if self.cluster.nodes[at].is_none() {
-                self.cluster.launch(at).await;
-            }
-        }
-    }
-
-    fn move_member(&mut self, at: usize) {
-        let member = &mut self.cluster.members[at];
-        *member = on_free_ports(member.id);
-    }
-
-    fn move_all(&mut self) {
-        (0..self.cluster.members.len()).for_each(|at| self.move_member(at));
-    }
-
-    /// Grants a lock with a higher token, and waits until the leader knows that all members have it.
-    async fn grant(&mut self) {
-        let session_id = SessionId::new(Uuid::now_v7());
-        let (ttl, label) = (TtlMs::new(300_000).unwrap(), Label::default());
-        let name = names(&[&Uuid::now_v7().to_string()]);
-        let granted = eventually(SOON, "a grant that all members have", async || {
-            for (at, node) in self.cluster.running() {
-                assert_eq!(node.failed().now_or_never(), None, "member {at} has stopped");
-            }
-            let leader = self.cluster.lead().await;
-            leader.propose(Command::OpenSession { session_id, ttl, label: label.clone() }).await.ok()?;
-            let answer =
-                leader.acquire(session_id, AcquireId::new(1), name.clone(), WaitMs::ZERO).await.ok()?;
-            let index = leader.status().applied_index;
-            let all_have_it = || leader.status().replication.iter().all(|it| it.matched_index >= index);
-            // Then it asks again which member leads.
-            testkit::found_within(Duration::from_secs(1), async || all_have_it().then_some(())).await?;
-            Some(token(&answer))
-        });
-        let granted = granted.await;
-        assert!(granted > self.token, "the token has fallen from {} to {granted}", self.token);
-        self.token = granted;
-    }
 }
 
 struct Operator {
@@ -116,7 +55,13 @@ impl Operator {
         let at = rng.random_range(0..size);
         let ids = |site: &Site| Vec::from_iter(site.cluster.members.iter().map(|member| member.id));
         match step {
-            Step::RestartOne => live.cluster.stop(at).await,
+            Step::RestartOne if live.cluster.nodes[at].is_some() => live.cluster.stop(at).await,
+            Step::TakeDown => {
+                live.down = None;
+                live.start().await;
+                live.cluster.stop(at).await;
+                live.down = Some(live.cluster.members[at].id);
+            }
             Step::RestartAll => live.stop().await,
             Step::Copy => {
                 live.stop().await;
@@ -143,42 +88,20 @@ impl Operator {
                 *live = backup.copy();
             }
             Step::RestoreOne if ids(live) == ids(backup) => {
-                let at = (live.cluster.leader().await + 1) % size;
-                live.cluster.stop(at).await;
-                let newest = std::mem::replace(&mut live.cluster.dirs[at], copy_of(&backup.cluster.dirs[at]));
-                live.cluster.launch(at).await;
-                let why = tokio::time::timeout(SOON, live.cluster.node(at).failed()).await;
-                assert!(why.expect("the older copy stops").contains("an older copy"));
-                live.cluster.stop(at).await;
+                // A member that was down during the backup may not know the leader (decision 0016).
+                let leader = live.cluster.leader().await;
+                let was_down = |at: usize| [live.down, backup.down].contains(&Some(ids(live)[at]));
+                let Some(at) = (0..size).find(|at| *at != leader && !was_down(*at)) else { return };
+                let newest = live.restore_one(at, copy_of(&backup.cluster.dirs[at])).await;
+                live.restart_with(at, shuffled(0..size, rng)).await;
                 live.cluster.dirs[at] = newest;
             }
             Step::Add if size < 5 => {
                 *last_id += 1;
-                let (id, cluster) = (*last_id, &mut live.cluster);
-                cluster.members.push(on_free_ports(id));
-                cluster.dirs.push(tempfile::tempdir().unwrap());
-                cluster.nodes.push(None);
-                cluster.founders = cluster.founders.min(size);
-                cluster.launch(size).await;
-                let new = || cluster.members[size].clone();
-                eventually(SOON, "a learner", async || cluster.lead().await.add_learner(new()).await.ok())
-                    .await;
-                eventually(SOON, "a voter", async || cluster.lead().await.promote(id).await.ok()).await;
+                live.add(*last_id).await;
             }
-            Step::Remove if size > 3 => {
-                let cluster = &mut live.cluster;
-                let id = cluster.members[at].id;
-                eventually(SOON, "the removal", async || {
-                    let leader = cluster.lead().await;
-                    let _ = leader.remove_member(id).await;
-                    let status = cluster.lead().await.status();
-                    (status.id != id && !status.changing_members && status.members.len() < size).then_some(())
-                })
-                .await;
-                cluster.members.remove(at);
-                removed.push((cluster.nodes.remove(at).unwrap(), cluster.dirs.remove(at)));
-            }
-            Step::RestoreOne | Step::Add | Step::Remove => {}
+            Step::Remove if size > 3 => removed.extend(live.remove(at).await),
+            Step::RestartOne | Step::RestoreOne | Step::Add | Step::Remove => {}
             Step::MoveOne => {
                 live.stop().await;
                 live.move_member(at);
@@ -192,36 +115,19 @@ impl Operator {
                 live.cluster.dirs.iter().for_each(|dir| drop(fs::remove_dir(dir.path().join("snapshots"))));
             }
         }
-        live.start().await;
+        live.start_in_order(shuffled(live.missing(), rng), None).await;
         live.grant().await;
     }
 }
 
-fn on_free_ports(id: u64) -> Member {
-    let ports = free_ports(2);
-    format!("{id}=127.0.0.1:{},127.0.0.1:{}", ports[0], ports[1]).parse().unwrap()
-}
-
-fn copy_of(dir: &TempDir) -> TempDir {
-    fn copy(from: &Path, to: &Path) {
-        for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-            let target = to.join(file.file_name());
-            if file.file_type().unwrap().is_dir() {
-                fs::create_dir(&target).unwrap();
-                copy(&file.path(), &target);
-            } else {
-                fs::copy(file.path(), target).unwrap();
-            }
-        }
-    }
-    let new = tempfile::tempdir().unwrap();
-    copy(dir.path(), new.path());
-    new
+fn shuffled(members: impl IntoIterator<Item = usize>, rng: &mut StdRng) -> Vec<usize> {
+    let mut order = Vec::from_iter(members);
+    order.shuffle(rng);
+    order
 }
 
 async fn operate(seed: u64, steps: Vec<Step>) {
-    let mut live = Site { cluster: Cluster::start(3).await, token: 0 };
-    live.grant().await;
+    let mut live = Site::found().await;
     live.stop().await;
     let (backup, rng) = (live.copy(), StdRng::seed_from_u64(seed));
     live.start().await;
@@ -230,6 +136,7 @@ async fn operate(seed: u64, steps: Vec<Step>) {
     for step in steps {
         operator.take(step).await;
     }
+    operator.live.until_addresses_are_logged().await;
     operator.live.stop().await;
     for (node, _) in operator.removed {
         node.shutdown().await;
@@ -250,28 +157,85 @@ async fn operate_with(seeds: impl IntoIterator<Item = u64>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
+    let mut live = Site::found().await;
+    live.stop().await;
+    let backup = live.copy();
+    live.down = Some(3);
+    live.start().await;
+    live.grant().await;
+    let leader = live.cluster.leader().await;
+    let restored = 1 - leader;
+    live.restore_one(restored, copy_of(&backup.cluster.dirs[restored])).await;
+    live.restart_with(restored, vec![restored, 2, leader]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_that_have_moved_one_by_one_start_with_their_lists_after_the_third_was_replaced() {
+    let mut live = Site::found().await;
+    for at in [1, 2] {
+        live.stop().await;
+        live.move_member(at);
+        live.start().await;
+        live.grant().await;
+    }
+    live.add(4).await;
+    let (first, _dir) = live.remove(0).await.unwrap();
+    first.shutdown().await;
+    live.stop().await;
+    live.start().await;
+    live.grant().await;
+    live.until_addresses_are_logged().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_records_its_own_new_addresses() {
+    let mut live = Site::found().await;
+    live.cluster.stop(2).await;
+    live.grant().await;
+    live.stop().await;
+    // Member 3 lacks that grant, so only member 1 can lead.
+    live.down = Some(2);
+    live.move_member(0);
+    live.start().await;
+    live.until_addresses_are_logged().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_whose_list_lacks_a_member_does_not_call_its_original_also_after_a_restart() {
+    let mut trial = Site::found().await;
+    trial.stop().await;
+    let original = service_kit::bind(trial.cluster.members[2].peer_addr.parse().unwrap()).unwrap();
+    trial.move_all();
+    trial.down = Some(3);
+    trial.lists = [1, 2].map(|id| (id, trial.cluster.members[..2].to_vec())).into();
+    for _ in 0..2 {
+        trial.start().await;
+        trial.grant().await;
+        trial.cluster.node(trial.cluster.leader().await).consensus.record_addresses().await;
+        trial.stop().await;
+    }
+    assert!(original.accept().now_or_never().is_none(), "the original was called");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
     operate(0, vec![Step::TryCopyFirst, Step::RestartAll]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_move_the_log_has_the_new_addresses_and_a_copy_can_use_the_old_ones() {
-    let mut live = Site { cluster: Cluster::start(3).await, token: 0 };
-    live.grant().await;
+    let mut live = Site::found().await;
     live.stop().await;
     let old = live.cluster.members.clone();
     live.move_all();
     live.start().await;
-    let new = Vec::from_iter(live.cluster.members.iter().map(|member| member.peer_addr.clone()));
-    eventually(SOON, "the new addresses in each log", async || {
-        let has_new = |node: &Node| node.consensus.logged_members().values().map(|it| &it.peer_addr).eq(&new);
-        live.cluster.running().all(|(_, node)| has_new(node)).then_some(())
-    })
-    .await;
+    live.until_addresses_are_logged().await;
     live.stop().await;
 
     let mut trial = live.copy();
     trial.cluster.members = old;
+    trial.lists.clear();
     trial.start().await;
     trial.grant().await;
     live.start().await;

@@ -1,88 +1,238 @@
-//! Chooses which addresses of a member clients and administrators get.
+//! Decides where a member is called, and which of its addresses people and clients get.
 //!
-//! The log has the addresses that a member had when it was added. An operator can give it others
-//! later, so each member announces its present ones when it connects, and those come first.
+//! The log has the addresses of all members, and it follows each change. An operator writes a new address
+//! into `--member`. The member announces it in each greeting, and the leader writes it to the log.
+//!
+//! A copy of a cluster has the log of its original, and must never call the addresses in there. So if
+//! `--member` shares no address with the log, only that list counts, until a leader has written all of it to
+//! the log. A cluster that has moved looks the same, and needs the same (decision 0016).
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use super::ids::DiskId;
 use super::types::PeerNode;
 use crate::config::{Addresses, is_loopback, is_unspecified};
 
-/// The addresses of the members, from other sources than the log.
+/// Members by their ids.
+pub(super) type Members = BTreeMap<u64, PeerNode>;
+
+/// What this member knows about addresses, besides the log.
 pub(crate) struct AddressBook {
     me: u64,
     source: Addresses,
-    configured: BTreeMap<u64, PeerNode>,
-    announced: Mutex<BTreeMap<u64, PeerNode>>,
+    /// The list in `--member`.
+    configured: Members,
+    /// From the members that run, including this one.
+    announced: Mutex<BTreeMap<u64, Announced>>,
+}
+
+/// The addresses in a member's own entry of `--member`.
+#[derive(Clone)]
+pub(super) struct Announced {
+    pub(super) disk: DiskId,
+    /// `None` unless another member has reached it there. It may know itself by a name that only it can use.
+    pub(super) peer_addr: Option<String>,
+    pub(super) client_url: String,
 }
 
 impl AddressBook {
-    pub(crate) fn new(me: u64, source: Addresses, configured: BTreeMap<u64, PeerNode>) -> Self {
+    pub(crate) fn new(me: u64, source: Addresses, configured: Members) -> Self {
         Self { me, source, configured, announced: Mutex::default() }
     }
 
-    /// Notes what a member says about its own addresses and its disk.
-    pub(super) fn announce(&self, id: u64, node: PeerNode) {
-        self.announced.lock().unwrap_or_else(PoisonError::into_inner).insert(id, node);
+    pub(super) fn announce(&self, id: u64, addresses: Announced) {
+        self.announced().insert(id, addresses);
     }
 
-    /// Returns the addresses of a member, given its record in the log.
-    pub(super) fn of(&self, id: u64, logged: Option<&PeerNode>) -> Option<PeerNode> {
-        let configured = self.configured.get(&id);
-        // This member may have been started with port 0.
-        if id == self.me || self.source == Addresses::Configured {
-            return configured.or(logged).cloned();
+    /// Forgets what a member has announced, because it cannot be reached. It may have other addresses by now.
+    pub(super) fn forget(&self, id: u64) {
+        self.announced().remove(&id);
+    }
+
+    /// Whether a member has announced this address for clients.
+    pub(super) fn has_announced(&self, id: u64, client_url: &str) -> bool {
+        self.announced().get(&id).is_some_and(|announced| announced.client_url == client_url)
+    }
+
+    /// Returns where a member may be called, the best address first. `record` is its record in the log.
+    pub(super) fn to_call(&self, id: u64, record: &PeerNode, log: &Members) -> Vec<String> {
+        let listed = self.configured.get(&id).map(|node| node.peer_addr.clone());
+        let logged = record.peer_addr.clone();
+        match listed {
+            None if self.shares_nothing_with(log) => Vec::new(),
+            Some(listed) if self.overrules(log) || is_unspecified(&logged) => vec![listed],
+            // Either can be outdated. The disk shows whether the right process has answered.
+            Some(listed) if listed != logged && record.disk.is_some() => vec![logged, listed],
+            Some(_) | None => vec![logged],
         }
-        let Some(logged) = logged else { return configured.cloned() };
-        let announced = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
-        // An earlier member with this id had another disk. And a member may know itself only as
-        // 0.0.0.0 or 127.0.0.1, while it was added with an address that other machines can reach.
-        let announced = announced.get(&id).filter(|node| node.disk == logged.disk).filter(|node| {
-            !is_local(node)
-                || is_local(logged)
-                || configured.is_some_and(|it| it.client_url == node.client_url)
-        });
-        let mut usable = [announced, Some(logged), configured].into_iter().flatten();
-        Some(usable.find(|node| !is_unspecified(&node.client_url)).unwrap_or(logged).clone())
     }
-}
 
-/// Whether the address for clients works only on the member's own machine.
-fn is_local(node: &PeerNode) -> bool {
-    is_loopback(&node.client_url) || is_unspecified(&node.client_url)
+    /// Returns the addresses of a member for people and clients.
+    pub(super) fn to_show(&self, id: u64, log: &Members) -> Option<PeerNode> {
+        match log.get(&id) {
+            Some(record) if id != self.me => Some(self.present(id, record, log)),
+            record => self.configured.get(&id).or(record).cloned(),
+        }
+    }
+
+    /// Returns the records that the leader must write, so that the log has the present addresses.
+    pub(super) fn to_record(&self, log: &Members) -> Members {
+        // After this change the log counts again, so no address of an original may remain in it.
+        if self.shares_nothing_with(log) && log.keys().any(|id| self.listed(*id).is_none()) {
+            return Members::new();
+        }
+        let present = log.iter().map(|(id, record)| (*id, self.present(*id, record, log)));
+        present.filter(|(id, present)| *present != log[id]).collect()
+    }
+
+    /// Returns the record of a member with the newest addresses that others can use.
+    fn present(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
+        let mut present = record.clone();
+        if let Some(listed) = self.listed(id) {
+            if self.overrules(log) {
+                present.peer_addr.clone_from(&listed.peer_addr);
+            }
+            if self.overrules(log) || is_unspecified(&record.client_url) {
+                present.client_url.clone_from(&listed.client_url);
+            }
+        }
+        // An earlier member with this id had another disk.
+        if let Some(announced) = self.announced().get(&id)
+            && Some(announced.disk) == record.disk
+        {
+            if let Some(peer_addr) = &announced.peer_addr {
+                present.peer_addr.clone_from(peer_addr);
+            }
+            if self.can_replace(id, &present.client_url, &announced.client_url) {
+                present.client_url.clone_from(&announced.client_url);
+            }
+        }
+        present
+    }
+
+    /// Whether clients can use the `new` URL of a member. It may know itself only as 0.0.0.0 or 127.0.0.1,
+    /// although it was added with an address that other machines can reach.
+    fn can_replace(&self, id: u64, old: &str, new: &str) -> bool {
+        let was_local = is_loopback(old) || is_unspecified(old);
+        let is_in_both_lists = id != self.me && self.listed(id).is_some_and(|node| node.client_url == new);
+        !is_unspecified(new) && (!is_loopback(new) || was_local || is_in_both_lists)
+    }
+
+    /// Whether `--member` counts in place of the log.
+    fn overrules(&self, log: &Members) -> bool {
+        self.source == Addresses::Configured || self.shares_nothing_with(log)
+    }
+
+    fn shares_nothing_with(&self, log: &Members) -> bool {
+        // The member's own entry alone says nothing: it may have been added under another name.
+        let lists_others = log.keys().any(|id| *id != self.me && self.listed(*id).is_some());
+        let shares_an_address = log
+            .iter()
+            .any(|(id, record)| self.listed(*id).is_some_and(|listed| listed.peer_addr == record.peer_addr));
+        lists_others && !shares_an_address
+    }
+
+    /// Returns the entry of a member in `--member`, if it names a machine.
+    fn listed(&self, id: u64) -> Option<&PeerNode> {
+        self.configured.get(&id).filter(|node| !is_unspecified(&node.peer_addr))
+    }
+
+    fn announced(&self) -> MutexGuard<'_, BTreeMap<u64, Announced>> {
+        self.announced.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::ids::DiskId;
     use super::*;
+
+    const DISK: DiskId = DiskId(uuid::Uuid::nil());
+
+    /// Returns the members 1, 2 and so on, on these hosts.
+    fn members(hosts: &str) -> Members {
+        let node = |host| PeerNode {
+            peer_addr: format!("{host}:1"),
+            client_url: format!("http://{host}:2"),
+            disk: Some(DISK),
+            cluster: None,
+        };
+        (1..).zip(hosts.split(' ').map(node)).collect()
+    }
+
+    /// Returns the book of member 1.
+    fn book(list: &str) -> AddressBook {
+        AddressBook::new(1, Addresses::Logged, members(list))
+    }
+
+    fn for_clients(host: &str) -> Announced {
+        Announced { disk: DISK, peer_addr: None, client_url: format!("http://{host}:2") }
+    }
+
+    #[test]
+    fn only_a_list_that_shares_no_address_with_the_log_replaces_it() {
+        for (log, list, calls_of_3, is_recorded) in [
+            ("a b c", "a b c", "c:1", false),
+            ("a b c", "a b z", "c:1 z:1", false),
+            ("a b c", "a y", "c:1", false),
+            ("a b c", "x", "c:1", false),
+            ("a b c", "x y z", "z:1", true),
+            ("a b c", "x y", "", false),
+            ("0.0.0.0 b c", "0.0.0.0 y z", "z:1", false),
+            ("a b 0.0.0.0", "a b c", "c:1", true),
+        ] {
+            let log = members(log);
+            assert_eq!(book(list).to_call(3, &log[&3], &log).join(" "), calls_of_3, "{list}");
+            assert_eq!(!book(list).to_record(&log).is_empty(), is_recorded, "{list}");
+        }
+    }
+
+    #[test]
+    fn a_copy_records_all_its_addresses_at_once_or_none() {
+        let log = members("a b c");
+        assert_eq!(book("x y z").to_record(&log), members("x y z"));
+        let incomplete = book("x y");
+        incomplete.announce(2, Announced { peer_addr: Some("y:1".into()), ..for_clients("y") });
+        assert_eq!(incomplete.to_record(&log), Members::new());
+    }
+
+    #[test]
+    fn a_copy_sends_no_client_to_its_original() {
+        assert_eq!(book("x y z").to_show(2, &members("a b c")).unwrap().client_url, "http://y:2");
+    }
 
     #[test]
     fn clients_are_not_sent_to_an_address_that_names_no_machine() {
-        let node = |at: &str| PeerNode { client_url: format!("http://{at}"), ..PeerNode::default() };
-        let book = AddressBook::new(2, Addresses::Logged, [(1, node("a:1"))].into());
-        book.announce(1, node("0.0.0.0:1"));
-        assert_eq!(book.of(1, Some(&node("0.0.0.0:1"))), Some(node("a:1")));
+        let book = book("me a");
+        book.announce(2, for_clients("0.0.0.0"));
+        assert_eq!(book.to_show(2, &members("me 0.0.0.0")).unwrap().client_url, "http://a:2");
+    }
+
+    #[test]
+    fn a_leader_does_not_record_that_it_knows_itself_as_loopback() {
+        let book = book("127.0.0.1 b");
+        book.announce(1, for_clients("127.0.0.1"));
+        assert_eq!(book.to_record(&members("a b")), Members::new());
     }
 
     #[test]
     fn an_announced_address_replaces_the_logged_one_unless_other_machines_cannot_use_it() {
-        let disk = Some(DiskId::new());
-        let node = |at: &str| PeerNode { client_url: format!("http://{at}"), disk, ..PeerNode::default() };
-        for (logged, configured, announced, expected) in [
-            ("a:1", "a:1", "b:2", "b:2"),
-            ("127.0.0.1:1", "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:2"),
-            ("a:1", "localhost:2", "localhost:2", "localhost:2"),
-            ("a:1", "a:1", "0.0.0.0:1", "a:1"),
-            ("a:1", "c:3", "[::1]:1", "a:1"),
+        for (logged, listed, announced, expected) in [
+            ("a", "a", "b", "b"),
+            ("127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.2"),
+            ("a", "localhost", "localhost", "localhost"),
+            ("a", "a", "0.0.0.0", "a"),
+            ("a", "c", "[::1]", "a"),
         ] {
-            let book = AddressBook::new(1, Addresses::Logged, [(2, node(configured))].into());
-            assert_eq!(book.of(2, Some(&node(logged))), Some(node(logged)));
-            book.announce(2, node(announced));
-            assert_eq!(book.of(2, Some(&node(logged))), Some(node(expected)));
-            let replaced = PeerNode { disk: Some(DiskId::new()), ..node("d:4") };
-            assert_eq!(book.of(2, Some(&replaced)), Some(replaced));
+            let log = members(&format!("me {logged}"));
+            let book = book(&format!("me {listed}"));
+            book.announce(2, for_clients(announced));
+            assert_eq!(book.to_show(2, &log).unwrap().client_url, format!("http://{expected}:2"));
+            assert_eq!(book.to_record(&log).is_empty(), expected == logged);
+            book.forget(2);
+            assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2));
+            book.announce(2, Announced { disk: DiskId::new(), ..for_clients(announced) });
+            assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2), "that was an earlier member 2");
         }
     }
 }

@@ -223,7 +223,8 @@ impl<R: ServiceRt> Consensus<R> {
     pub(super) fn elsewhere(&self, forward: &ForwardToLeader<Cfg<R>>) -> Problem {
         match forward.leader_id {
             Some(id) if id != self.id && !self.is_left_alone() => {
-                let node = self.addresses.of(id, forward.leader_node.as_ref());
+                let node = self.addresses.to_show(id, &self.logged_members());
+                let node = node.or_else(|| forward.leader_node.clone());
                 let client_url = node.map(|node| node.client_url).unwrap_or_default();
                 Problem::not_leader(Leader { id, client_url })
             }

@@ -10,6 +10,7 @@ use std::sync::PoisonError;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, RaftMetrics};
 
+use super::addresses::Members;
 use super::consensus::Consensus;
 use super::ids::{ClusterId, DiskId};
 use super::types::{Cfg, PeerNode, Position};
@@ -50,8 +51,7 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// All members in this node's log.
     pub(crate) fn logged_members(&self) -> BTreeMap<u64, PeerNode> {
-        let metrics = self.raft.metrics();
-        metrics.borrow_watched().membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
+        members_of(&self.raft.metrics().borrow_watched())
     }
 
     /// The other members in this node's log; none if this node was removed.
@@ -85,19 +85,23 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// On a leader: records the disks of members that have none in the log and have shown one.
     pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
-        self.record(|id, node| {
-            let disk = Some(*shown.get(&id)?);
-            node.disk.is_none().then(|| PeerNode { disk, ..node.clone() })
-        })
-        .await;
+        let with_disk = |(id, node): (&u64, &PeerNode)| {
+            let disk = Some(*shown.get(id)?);
+            node.disk.is_none().then(|| (*id, PeerNode { disk, ..node.clone() }))
+        };
+        self.record(|log| log.iter().filter_map(with_disk).collect()).await;
     }
 
-    /// On a leader: replaces the records of the members for which `renew` returns a new one.
-    pub(crate) async fn record(&self, renew: impl Fn(u64, &PeerNode) -> Option<PeerNode> + Sync) {
+    /// On a leader: records the addresses that have changed.
+    pub(crate) async fn record_addresses(&self) {
+        self.record(|log| self.addresses.to_record(log)).await;
+    }
+
+    /// On a leader: writes the records that `renew` returns, given those in the log.
+    async fn record(&self, renew: impl Fn(&Members) -> Members + Sync) {
         let renewed = |metrics: &RaftMetrics<Cfg<R>>| {
-            let nodes =
-                metrics.membership_config.nodes().filter_map(|(id, node)| Some((*id, renew(*id, node)?)));
-            Some(BTreeMap::from_iter(nodes)).filter(|nodes| !nodes.is_empty())
+            let records = renew(&members_of(metrics));
+            (!records.is_empty()).then_some(records)
         };
         if renewed(&self.raft.metrics().borrow_watched()).is_none() {
             return;
@@ -108,6 +112,11 @@ impl<R: ServiceRt> Consensus<R> {
             tracing::debug!(%error, "the disks or addresses of members are not recorded yet");
         }
     }
+}
+
+/// The newest members in a log.
+pub(super) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members {
+    metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
 }
 
 /// The cluster that a log belongs to.

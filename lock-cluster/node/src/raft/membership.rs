@@ -40,14 +40,20 @@ pub(super) type Change = ChangeMembers<u64, PeerNode>;
 impl<R: ServiceRt> Consensus<R> {
     /// Adds a member that receives the log without voting. An existing member stays what it is.
     pub(crate) async fn add_learner(&self, member: &Member) -> Result<(), Problem> {
+        // First, because a cluster that has just moved calls no member that is missing from its list.
+        self.record_addresses().await;
         let (peer_addr, client_url) = (member.peer_addr.clone(), member.client_url());
         // The disk is recorded when the leader has seen it.
         let node = PeerNode { peer_addr, client_url, disk: None, cluster: self.cluster() };
+        // The command may be repeated after the member has announced another address for clients.
+        let is_repeated = |known: &PeerNode| {
+            known.peer_addr == member.peer_addr
+                && (known.client_url == member.client_url()
+                    || self.addresses.has_announced(member.id, &known.client_url))
+        };
         self.change(|view| match view.metrics.membership_config.membership().get_node(&member.id) {
             None => Ok(Some(Change::AddNodes([(member.id, node)].into()))),
-            Some(known) if (&known.peer_addr, &known.client_url) == (&node.peer_addr, &node.client_url) => {
-                Ok(None)
-            }
+            Some(known) if is_repeated(known) => Ok(None),
             Some(known) => Err(refused(format!(
                 "{} is a member already, at {} and {}",
                 member.id, known.peer_addr, known.client_url

@@ -13,8 +13,8 @@
 //! | the times of heartbeats and elections | `timers`, and `health` for a leader that must give way |
 //!
 //! `consensus` is the handle that the service uses, and `start` makes it. `membership` and `promotion` change the members.
-//! `members`, `moved` and `identity` make sure that a member keeps its disk and its cluster. `status`, `addresses` and `tail` report.
-//! `hand_over` finds a successor for a leader that stops.
+//! `members` and `identity` make sure that a member keeps its disk and its cluster. `addresses` knows where the
+//! members are. `status` and `tail` report. `hand_over` finds a successor for a leader that stops.
 
 mod addresses;
 mod commit_hold;
@@ -31,7 +31,6 @@ mod joining_tests;
 pub mod log;
 mod members;
 mod membership;
-mod moved;
 pub(crate) mod peer;
 mod promotion;
 mod settings;

@@ -66,6 +66,11 @@ impl SnapshotDir {
         Ok(Self { dir: dir.to_owned(), stored: Arc::new(Mutex::new(stored)) })
     }
 
+    /// Returns the last entry in the snapshot, if there is one.
+    pub(crate) fn last(&self) -> Option<Position> {
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.last
+    }
+
     /// Whether the directory still has the newest snapshot, if there was one. Blocks on the disk.
     pub(crate) fn is_stored(&self) -> io::Result<bool> {
         match &*self.stored.lock().unwrap_or_else(PoisonError::into_inner) {

@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{RaftMetrics, ServerState};
 
 use super::consensus::Consensus;
-use super::members::cluster_of;
+use super::members::{cluster_of, members_of};
 use super::types::{Cfg, PeerNode};
 use crate::replica::Replica;
 use crate::runtime::ServiceRt;
@@ -82,8 +82,9 @@ impl<R: ServiceRt> Consensus<R> {
     fn members(&self, metrics: &RaftMetrics<Cfg<R>>) -> Vec<MemberStatus> {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
+        let log = members_of(metrics);
         let status = |(id, logged): (&u64, &PeerNode)| {
-            let node = self.addresses.of(*id, Some(logged)).unwrap_or_else(|| logged.clone());
+            let node = self.addresses.to_show(*id, &log).unwrap_or_else(|| logged.clone());
             MemberStatus {
                 id: *id,
                 peer_addr: node.peer_addr,

@@ -32,7 +32,7 @@ const FAR_LEADER_WAIT: Duration = Duration::from_secs(2);
 const LOG_EVERY: Duration = Duration::from_secs(5);
 /// The same for a node that waits for its first leader: longer than distant members need to found a cluster.
 const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
-/// How often a node checks whether it has to ask the others, or to record a disk.
+/// How often a node checks whether it has to ask the others, or to record a disk or an address.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// How long a node waits for a leader before it asks the others. Longer than an election.
 const SILENCE: Duration = Duration::from_secs(3);
@@ -67,7 +67,7 @@ impl Founding {
                 let mut disks = self.peers.disks();
                 let me = self.network.identity.peer_id();
                 disks.insert(me.member, me.disk);
-                self.consensus.record(|id, node| self.network.after_move(id, node)).await;
+                self.consensus.record_addresses().await;
                 self.consensus.record_disks(&disks).await;
             } else if !has_asked || self.peers.silence() > self.network.timing.scale(SILENCE) {
                 has_asked = true;

@@ -91,14 +91,16 @@ pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
 }
 
 /// Says hello, and returns the disk of the accepting end. It must be the `recorded` one, if there is a record.
+/// `called_at` is the address to which the channel was opened.
 pub(super) async fn introduce(
     channel: &mut Channel,
     hello: &Hello,
+    called_at: &str,
     recorded: Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<DiskId> {
     let reads_signs_of_life = true;
-    channel.sender.send(&(hello, peers.notes_for(hello.to), reads_signs_of_life)).await?;
+    channel.sender.send(&(hello, peers.notes_for(hello.to), reads_signs_of_life, called_at)).await?;
     let frame = channel.receiver.expect().await?;
     let (Welcome { disk, refusal }, notes) = decode_with_addition::<_, Notes>(&frame)?;
     let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
@@ -108,7 +110,7 @@ pub(super) async fn introduce(
         )),
         Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Refused(why))),
         None if !is_recorded => Err(denied(format!("the peer was refused: {}", Refusal::LostDisk))),
-        None => peers.believe(hello.to, disk, notes).map(|()| disk),
+        None => peers.believe(hello.to, called_at, disk, notes).map(|()| disk),
     }
 }
 
@@ -126,6 +128,10 @@ pub(super) async fn receive(
     let refusal = refusal(&hello, me, recorded);
     if refusal.is_none() {
         peers.check(hello.from.member, notes.as_ref())?;
+        // Releases before 0.8 do not say which address they have called.
+        if let Ok((.., called_at)) = decode::<(Hello, Option<Notes>, bool, String)>(&frame) {
+            peers.note_call_at(&called_at);
+        }
     }
     channel.sender.send(&(Welcome { disk: me.disk, refusal }, peers.notes_for(hello.from.member))).await?;
     Ok(refusal.map_or(Ok(Accepted { hello, reads_signs_of_life }), Err))
@@ -171,7 +177,7 @@ mod tests {
         let hello = Hello { from, to, purpose: Purpose::Append, membership: None };
         let peers = Peers::new(None);
         let (opened, accepted) = tokio::join!(
-            introduce(&mut near, &hello, recorded_of_2, &peers),
+            introduce(&mut near, &hello, "m2:1", recorded_of_2, &peers),
             receive(&mut far, me, |from, _| recorded_of_1.filter(|_| from == 1), &peers)
         );
         if let Ok(disk) = &opened {

@@ -11,7 +11,7 @@
 //! * **snapshot** connections carry a header, the state in parts, and one answer.
 //!
 //! `network` opens the connections, and `standby` keeps some ready for the next election.
-//! `older_copy` notices that this member has lost votes or entries.
+//! `older_copy` notices that this member has lost votes or entries, and `mark` remembers that.
 //!
 //! A peer may be slow, dead, stopped or hostile. So frames have a maximal size, which is checked before memory is
 //! allocated; connecting, each write, each answer and each silence have a deadline; and connections that have not proved to
@@ -26,6 +26,7 @@ mod delayed;
 mod failure;
 mod founding;
 mod hello;
+mod mark;
 mod messages;
 mod network;
 mod older_copy;
@@ -45,6 +46,7 @@ mod wire_tests;
 
 pub(crate) use channel::Key;
 pub(crate) use founding::Founding;
+pub(crate) use mark::Mark;
 pub(crate) use network::PeerNetwork;
 pub(crate) use peers::{Own, Peers};
 pub(crate) use server::PeerPort;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
 use futures::future::select_ok;
@@ -14,21 +14,25 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::super::addresses::AddressBook;
 use super::super::identity::Identity;
 use super::super::ids::DiskId;
-use super::super::moved::Moved;
 use super::super::types::PeerNode;
 use super::channel::{Channel, Key};
 use super::failure::silent_for;
 use super::hello::{Hello, Purpose, has_lost_its_disk, introduce};
 use super::pace::{CONNECT_DEADLINE, RECONNECT_PAUSE, SIGN_OF_LIFE};
 use super::peers::Peers;
-use crate::config::{Addresses, is_unspecified};
+use crate::config::Addresses;
 use crate::faults::NodeFaults;
 use crate::timing::Timing;
 
 /// Spares for one member and one purpose. Further ones are closed.
 const SPARES_MAX: usize = 4;
+
+const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may be a \
+    copy of a cluster, which must not call the address in its log. Add the member to --member; in a copy, do \
+    not give it the address of its original";
 
 /// What a node needs to reach the other members. Clones share the spares.
 #[derive(Clone)]
@@ -38,11 +42,7 @@ pub(crate) struct PeerNetwork {
     pub(super) peers: Arc<Peers>,
     pub(super) faults: NodeFaults,
     pub(super) timing: Timing,
-    /// The members from this node's configuration.
-    configured: Arc<BTreeMap<u64, PeerNode>>,
-    addresses: Addresses,
-    /// Set when the log was read, which needs the network first.
-    moved: Arc<OnceLock<Moved>>,
+    addresses: Arc<AddressBook>,
     spares: Arc<Mutex<Vec<Connection>>>,
     spare_added: Arc<Notify>,
 }
@@ -55,50 +55,26 @@ impl PeerNetwork {
         faults: NodeFaults,
         configured: BTreeMap<u64, PeerNode>,
     ) -> Self {
+        let addresses = AddressBook::new(identity.peer_id().member, Addresses::Logged, configured);
         Self {
             key,
             identity,
             peers,
             faults,
             timing: Timing::default(),
-            configured: Arc::new(configured),
-            addresses: Addresses::Logged,
-            moved: Arc::default(),
+            addresses: Arc::new(addresses),
             spares: Arc::default(),
             spare_added: Arc::default(),
         }
     }
 
     /// Sets at which addresses the members are called, and how long they may take.
-    pub(crate) fn with(self, addresses: Addresses, timing: Timing) -> Self {
+    pub(crate) fn with(self, addresses: Arc<AddressBook>, timing: Timing) -> Self {
         Self { addresses, timing, ..self }
     }
 
-    /// Stops calling the members at their addresses in the log, if all of them have moved.
-    ///
-    /// # Errors
-    /// Those of [`Moved::of`].
-    pub(crate) fn note_move(&self, logged: BTreeMap<u64, PeerNode>) -> anyhow::Result<()> {
-        if self.addresses == Addresses::Logged {
-            let moved = Moved::of(self.identity.peer_id().member, logged, &self.configured)?;
-            self.moved.get_or_init(|| moved);
-        }
-        Ok(())
-    }
-
-    /// See [`Moved::renew`].
-    pub(super) fn after_move(&self, id: u64, logged: &PeerNode) -> Option<PeerNode> {
-        self.moved.get()?.renew(id, logged)
-    }
-
     pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
-        let mut node = self.after_move(id, node).unwrap_or_else(|| node.clone());
-        if (self.addresses == Addresses::Configured || is_unspecified(&node.peer_addr))
-            && let Some(configured) = self.configured.get(&id)
-        {
-            node.peer_addr.clone_from(&configured.peer_addr);
-        }
-        Peer { network: self.clone(), id, node }
+        Peer { network: self.clone(), id, node: node.clone() }
     }
 
     /// Closes the spares whose greeting meets the condition.
@@ -218,11 +194,11 @@ impl Peer {
 
     /// Opens a new connection.
     pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
-        let opened = self.unless_silent(self.open_at_any_address(purpose)).await?;
+        let opened = self.unless_silent(self.open_at_any_address(purpose)).await.flatten();
         match &opened {
             Ok(_) => self.network.peers.problems.end(self.id),
             Err(error) if has_lost_its_disk(error) => self.network.peers.expel(error.to_string()),
-            Err(_) => {}
+            Err(_) => self.network.addresses.forget(self.id),
         }
         opened
     }
@@ -236,26 +212,31 @@ impl Peer {
     /// Logs why a connection that was needed has failed, unless that is known.
     pub(super) fn report(&self, error: &io::Error) {
         if !has_lost_its_disk(error) && self.network.peers.problems.is_news(self.id, error) {
-            tracing::warn!(peer.id = self.id, peer.addr = %self.node.peer_addr, %error, "cannot connect to a member");
+            let addr = self.addresses().join(" or ");
+            tracing::warn!(peer.id = self.id, peer.addr = %addr, %error, "cannot connect to a member");
         }
     }
 
-    /// Connects to the address in the log. The member may have moved, so the configured address is
-    /// tried, too; but only if the log records a disk. Without that record, a removed member that still runs at the
-    /// configured address could be mistaken for this one.
+    /// Returns where the member may be called now. The log may have changed since `self` was made.
+    fn addresses(&self) -> Vec<String> {
+        let log = self.network.peers.logged_members();
+        let record = log.get(&self.id).unwrap_or(&self.node);
+        self.network.addresses.to_call(self.id, record, &log)
+    }
+
     async fn open_at_any_address(&self, purpose: Purpose) -> io::Result<Connection> {
-        let logged = self.open_at(&self.node.peer_addr, purpose);
-        let configured = self.network.configured.get(&self.id).map(|node| &node.peer_addr);
-        let Some(configured) =
-            configured.filter(|addr| self.node.disk.is_some() && **addr != self.node.peer_addr)
-        else {
-            return logged.await;
-        };
-        let moved = async {
-            sleep(RECONNECT_PAUSE).await;
-            self.open_at(configured, purpose).await
-        };
-        Ok(select_ok([logged.boxed(), moved.boxed()]).await?.0)
+        match self.addresses().as_slice() {
+            [] => Err(io::Error::other(NOT_LISTED)),
+            [only] => self.open_at(only, purpose).await,
+            [first, second, ..] => {
+                let at_first = self.open_at(first, purpose);
+                let at_second = async {
+                    sleep(RECONNECT_PAUSE).await;
+                    self.open_at(second, purpose).await
+                };
+                Ok(select_ok([at_first.boxed(), at_second.boxed()]).await?.0)
+            }
+        }
     }
 
     async fn open_at(&self, addr: &str, purpose: Purpose) -> io::Result<Connection> {
@@ -265,7 +246,7 @@ impl Peer {
         let mut channel = Channel::open(stream, key, faults).await?;
         let (_, membership) = peers.recorded(self.id);
         let hello = Hello { from: identity.peer_id(), to: self.id, purpose, membership };
-        let disk = introduce(&mut channel, &hello, self.recorded_disk(), peers).await?;
+        let disk = introduce(&mut channel, &hello, addr, self.recorded_disk(), peers).await?;
         Ok(Connection {
             channel,
             disk,

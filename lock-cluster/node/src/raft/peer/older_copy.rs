@@ -3,8 +3,8 @@
 //!
 //! Such a copy has the right disk id, but lacks votes and entries on which the others rely (decision
 //! 0016). So the members remember how far each other's disks have come, and repeat that in each
-//! greeting. A member whose disk is behind what another one has seen must stop. It writes nothing
-//! about that to its disk, so it starts again as soon as it has its newest data.
+//! greeting. A member whose disk is behind what another one has seen must stop. `mark.rs` keeps it
+//! from starting again.
 //!
 //! A member judges only itself, and only by something that was durable. Its own progress is read
 //! after the greeting has arrived, so a slow message cannot make it look outdated.

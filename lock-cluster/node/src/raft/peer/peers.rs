@@ -14,12 +14,14 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::super::addresses::AddressBook;
+use super::super::addresses::{AddressBook, Announced, Members};
 use super::super::identity::Identity;
 use super::super::ids::DiskId;
 use super::super::log::LogStore;
-use super::super::types::{PeerNode, Position};
+use super::super::members::members_of;
+use super::super::types::Position;
 use super::channel::denied;
+use super::mark::Mark;
 use super::messages::C;
 use super::older_copy::{Memory, Seen};
 use crate::config::Member;
@@ -44,6 +46,16 @@ pub(crate) struct Own {
     pub(crate) identity: Arc<Identity>,
     pub(crate) log: LogStore<Tokio>,
     pub(crate) addresses: Arc<AddressBook>,
+    pub(crate) mark: Mark,
+}
+
+impl Own {
+    /// Tells the address book this member's own addresses, which it records when it leads.
+    fn announce(&self, peer_addr: Option<String>) {
+        let disk = self.identity.peer_id().disk;
+        let client_url = self.member.client_url();
+        self.addresses.announce(self.member.id, Announced { disk, peer_addr, client_url });
+    }
 }
 
 /// Shared by all connections of a node.
@@ -66,6 +78,9 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(own: Option<Own>) -> Self {
+        if let Some(own) = &own {
+            own.announce(None);
+        }
         Self {
             own,
             last_contact: Mutex::default(),
@@ -91,7 +106,9 @@ impl Peers {
             return Err(io::Error::other("this member must stop"));
         }
         match self.is_behind(notes)? {
-            true => Err(denied(older_copy(member))),
+            true => {
+                Err(denied(format!("member {member} has seen votes or log entries that this disk lacks")))
+            }
             false => Ok(()),
         }
     }
@@ -100,17 +117,36 @@ impl Peers {
     ///
     /// The notes of a process that calls this member are only [checked](Peers::check). It could be
     /// a member that was removed, or a copy of a member that runs somewhere else.
-    pub(super) fn believe(&self, member: u64, disk: DiskId, notes: Option<Notes>) -> io::Result<()> {
+    pub(super) fn believe(
+        &self,
+        member: u64,
+        called_at: &str,
+        disk: DiskId,
+        notes: Option<Notes>,
+    ) -> io::Result<()> {
+        let (Some(own), Some(notes)) = (&self.own, notes) else {
+            return self.check(member, None);
+        };
         let is_present = self.recorded(member).0 == Some(disk);
-        if is_present && self.is_behind(notes.as_ref())? {
-            self.expel(older_copy(member));
+        if let Some(seen) = notes.seen
+            && is_present
+            && self.is_behind(Some(&notes))?
+        {
+            self.expel_after(|| own.mark.write(member, seen));
         }
-        self.check(member, notes.as_ref())?;
-        if let (Some(own), Some(Notes { peer_addr, client_url, .. })) = (&self.own, notes) {
-            own.addresses
-                .announce(member, PeerNode { peer_addr, client_url, disk: Some(disk), cluster: None });
-        }
+        self.check(member, Some(&notes))?;
+        let peer_addr = (notes.peer_addr == called_at).then_some(notes.peer_addr);
+        own.addresses.announce(member, Announced { disk, peer_addr, client_url: notes.client_url });
         Ok(())
+    }
+
+    /// Notes that another member has reached this one at `addr`.
+    pub(super) fn note_call_at(&self, addr: &str) {
+        if let Some(own) = &self.own
+            && own.member.peer_addr == addr
+        {
+            own.announce(Some(addr.to_owned()));
+        }
     }
 
     fn is_behind(&self, notes: Option<&Notes>) -> io::Result<bool> {
@@ -147,6 +183,10 @@ impl Peers {
         let _ = self.log.set(log);
     }
 
+    pub(super) fn logged_members(&self) -> Members {
+        self.log.get().map(|log| members_of(&log.borrow_watched())).unwrap_or_default()
+    }
+
     /// The disk that the log records for a member, and the position of the newest membership in the log.
     pub(super) fn recorded(&self, member: u64) -> (Option<DiskId>, Option<Position>) {
         let Some(log) = self.log.get() else {
@@ -172,9 +212,15 @@ impl Peers {
 
     /// Makes the node stop. The first reason counts.
     pub(crate) fn expel(&self, why: String) {
+        self.expel_after(|| why);
+    }
+
+    /// Does the same after a last step, which returns the reason. No greeting is accepted during that step.
+    fn expel_after(&self, last_step: impl FnOnce() -> String) {
         self.expelled.send_if_modified(|expelled| {
             let is_first = expelled.is_none();
             if is_first {
+                let why = last_step();
                 tracing::error!(why, "this member must stop");
                 *expelled = Some(why);
             }
@@ -192,13 +238,6 @@ impl Peers {
             None => std::future::pending().await,
         }
     }
-}
-
-fn older_copy(witness: u64) -> String {
-    format!(
-        "its data directory is an older copy: member {witness} has seen votes or log entries on this disk that it \
-         lacks, as after the restore of a disk or a virtual machine. The directory was not changed"
-    )
 }
 
 /// Limits what is logged about connections that fail: a member that is down is tried ten times a second, and strangers can

@@ -6,6 +6,8 @@ use std::path::Path;
 
 use super::*;
 
+const MARK: &str = "older-copy-may-repeat-fencing-tokens";
+
 fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
@@ -78,14 +80,13 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     fleet.fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
     fleet.grants().await;
 
-    // It has changed nothing in its directory, and is refused again.
-    assert_eq!(
-        fs::read(fleet.dir(restored).join("identity")).unwrap(),
-        fs::read(older.join("identity")).unwrap()
-    );
+    // It stays out, although no member remembers its newer data any more.
+    fleet.kill_all().await;
     fleet.start(restored, &[]);
-    fleet.fails_with(restored, &["an older copy"]).await;
+    fleet.fails_with(restored, &["an older copy", "put it back", "lockctl members remove", MARK]).await;
 
+    // The mark remains if the newest data is copied over the directory.
+    fs::copy(fleet.dir(restored).join(MARK), newest.join(MARK)).unwrap();
     fleet.put_back(restored, &newest);
     fleet.start_all().await;
     fleet.grants_with(restored).await;
@@ -97,6 +98,27 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     fs::remove_dir_all(fleet.dir(restored)).unwrap();
     fleet.start(restored, &[]);
     cluster.add_member(&lock_api::AddMember { id, peer_addr, client_addr, voter: true }).await.unwrap();
+    fleet.grants_with(restored).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_can_force_an_older_copy_to_start() {
+    let mut fleet = Fleet::new();
+    fleet.start_all().await;
+    let restored = (fleet.leader().await + 1) % 3;
+    fleet.grants_with(restored).await;
+    let older = fleet.copy_of(restored, "older");
+    fleet.grants_with(restored).await;
+    fleet.kill(restored).await;
+    fleet.put_back(restored, &older);
+    fleet.start(restored, &[]);
+    let mark = fleet.dir(restored).join(MARK);
+    let step = format!("stop all members, and delete the file {}", mark.display());
+    fleet.fails_with(restored, &["fencing tokens can repeat", &step]).await;
+
+    fleet.kill_all().await;
+    fs::remove_file(mark).unwrap();
+    fleet.start_all().await;
     fleet.grants_with(restored).await;
 }
 
