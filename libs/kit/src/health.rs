@@ -33,12 +33,9 @@ const TOO_LATE: &str = "no answer in time";
 /// The reason of an instance that has announced its stop. Its callers read this text.
 pub(crate) const STOPPING: &str = "it is stopping";
 
-/// What an answer of `/readyz` says besides its checks. Releases before 0.6 send only `status`.
+/// What an answer of `/readyz` says besides its checks.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Remarks {
-    /// A word, but in a problem the HTTP status.
-    #[serde(default)]
-    pub(crate) status: Value,
     pub(crate) service: Option<String>,
     pub(crate) cannot_reach: Option<String>,
 }

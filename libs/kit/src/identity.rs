@@ -23,6 +23,8 @@ pub(crate) const EXPECTED_RUN: HeaderName = HeaderName::from_static("expected-ru
 
 /// The request header with the name of the service for which the request is meant.
 pub(crate) const EXPECTED_SERVICE: HeaderName = HeaderName::from_static("expected-service");
+/// The refusal of a request that is meant for another service.
+pub(crate) const WRONG_SERVICE: &str = "wrong-service";
 
 static RUN_ID: LazyLock<u64> = LazyLock::new(rand::random);
 
@@ -75,7 +77,7 @@ pub(crate) fn check_service(headers: &HeaderMap, service: &str) -> Result<(), Pr
     if headers.get(EXPECTED_SERVICE).is_none_or(|expected| expected == service) {
         return Ok(());
     }
-    Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "wrong-service")
+    Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, WRONG_SERVICE)
         .detail(format!("this is {service}, and the request is meant for another service; nothing was done"))
         .with("service", service))
 }

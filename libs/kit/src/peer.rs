@@ -163,7 +163,7 @@ impl Peer {
     }
 
     /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that leads to
-    /// another program is skipped, and reported in the log and at `/readyz`.
+    /// another of our services is skipped, and reported in the log and at `/readyz`.
     #[must_use]
     pub fn only_to(self, service: &'static str) -> Self {
         self.inner.instances.expect(service);

@@ -6,7 +6,7 @@
 //! Health and metrics are outside of the limit: an overloaded service must still be able to report its state.
 
 mod around;
-mod layers;
+pub(crate) mod layers;
 
 use std::fmt;
 use std::sync::Arc;
@@ -145,7 +145,8 @@ impl HttpService {
             )
             .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
             .method_not_allowed_fallback(method_not_allowed)
-            .layer(around(complete_problem));
+            .layer(around(complete_problem))
+            .layer(layers::served_by(&instance));
         let routes = routes.fallback(move |request| unknown_path(request, docs));
         layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(beside)
     }

@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use chrono::Utc;
 use serde::de::DeserializeOwned;
 use service_kit::peer::{Call, CallError};
@@ -82,7 +81,8 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
         look_up(&ids, ledger_of(gateway)),
     );
     let inventory = match inventory {
-        Err(CallError::Refused { problem, .. }) if problem.status == StatusCode::NOT_FOUND => {
+        // A 404 of a proxy says nothing about the event.
+        Err(CallError::Refused { problem, .. }) if problem.slug == "event-not-found" => {
             // A purchase gets its price when inventory holds its seats. Then the event has existed.
             return match stored().any(|purchase| purchase.amount_minor.is_some()) {
                 true => Ok(Records { checkout, is_event_missing: true, ..Records::default() }),

@@ -9,10 +9,10 @@ use http::Response;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::expected::{Found, wrong_url};
+use super::expected::{service_in, why_wrong};
 use super::instance::Known;
 use super::{Instance, Status};
-use crate::health::{CHECK_TIMEOUT, Remarks, STOPPING};
+use crate::health::{CHECK_TIMEOUT, STOPPING};
 use crate::input::without_password;
 use crate::outgoing::{NoResponse, Outgoing};
 use crate::problem::Problem;
@@ -56,7 +56,7 @@ pub(super) async fn check_where(
 
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
     let answer = instance.ask(http, &Outgoing::get("/readyz"), TIMEOUT).await;
-    instance.note_found(answer.as_ref().map(Found::in_answer).unwrap_or_default());
+    instance.note_found(answer.as_ref().ok().and_then(service_in));
     match answer {
         Ok(response) => instance.change_health(|health| {
             let (status, reason) = read(&response);
@@ -71,7 +71,7 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
 pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
     join_all(all.iter().map(async |instance| {
         if let Ok(answer) = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
-            instance.note_found(Found::in_answer(&answer));
+            instance.note_found(service_in(&answer));
         }
     }))
     .await;
@@ -85,10 +85,10 @@ fn report_wrong_urls(all: &[Arc<Instance>]) {
 /// Asks `/healthz`, which depends on no further service.
 pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
     let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
-        Ok(response) => match serde_json::from_slice(response.body()).unwrap_or_default() {
-            Remarks { service: Some(other), .. } if other != service => wrong_url(&other),
-            _ if response.status().is_success() => return Ok(()),
-            _ => format!("it responded {}", response.status()),
+        Ok(response) => match why_wrong(service, service_in(&response).as_deref()) {
+            Some(why) => why,
+            None if response.status().is_success() => return Ok(()),
+            None => format!("it responded {}", response.status()),
         },
         Err(NoResponse::NotSent(why) | NoResponse::Lost(why)) => why,
         Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),

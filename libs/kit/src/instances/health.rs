@@ -23,7 +23,7 @@ pub enum Status {
     Unready,
     /// It was found by DNS, and has not been ready yet.
     Starting,
-    /// It has not accepted a connection, has closed that of a check, or is another program.
+    /// It has not accepted a connection, has closed that of a check, or is another service.
     Unreachable,
     /// It answers nothing, like a paused process. That is the worst, because a request learns it only by waiting.
     Silent,

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::expected::{Expected, Found, wrong_url};
+use super::expected::{service_in, why_wrong};
 use super::health::{Health, Status};
 use crate::identity::{EXPECTED_RUN, EXPECTED_SERVICE, Identity};
 use crate::input;
@@ -23,10 +23,10 @@ pub struct Instance {
     url: String,
     /// Missing for an instance of a fixed list.
     pub(super) identity: Option<Identity>,
-    /// Only for an instance of a fixed list. The search by DNS finds no other programs.
-    pub(super) expected: OnceLock<Arc<Expected>>,
-    /// By the last check. A single URL may get no checks.
-    found: Mutex<Found>,
+    /// The service that a URL of a fixed list must lead to. The search by DNS finds no other programs.
+    pub(super) expected: OnceLock<&'static str>,
+    /// The service that has named itself at the last check. A single URL may get no checks.
+    found: Mutex<Option<String>>,
     /// Whether the log has said that the URL is wrong.
     is_reported: AtomicBool,
     health: Mutex<Health>,
@@ -82,31 +82,29 @@ impl Instance {
 
     /// Returns why an instance that is ready cannot do the work of `service`, as of its last check.
     pub fn hindrance(&self, service: &str) -> Option<String> {
-        let remarks = &self.health.lock().remarks;
-        match &remarks.service {
-            Some(other) if other != service => Some(wrong_url(other)),
-            _ => remarks.cannot_reach.as_ref().map(|peer| format!("it cannot reach {peer}")),
-        }
+        let cannot_reach = self.health.lock().remarks.cannot_reach.clone();
+        why_wrong(service, self.found.lock().as_deref())
+            .or(cannot_reach.map(|peer| format!("it cannot reach {peer}")))
     }
 
-    /// Returns why the URL is wrong, if the last check has found another program there.
+    /// Returns why the URL is wrong, if the last check has found another of our services there.
     pub fn why_wrong(&self) -> Option<String> {
-        self.expected.get()?.why_wrong(&self.found.lock())
+        why_wrong(self.expected.get()?, self.found.lock().as_deref())
     }
 
-    pub(super) fn note_found(&self, found: Found) {
-        if let Some(expected) = self.expected.get() {
-            expected.note(&found);
-            *self.found.lock() = found;
+    pub(super) fn note_found(&self, service: Option<String>) {
+        if service.as_deref() == self.expected.get().copied() {
+            self.is_reported.store(false, Relaxed);
         }
+        *self.found.lock() = service;
     }
 
     /// Logs a wrong URL once, and again after it has been right.
     pub(super) fn report(&self, why_wrong: Option<&str>) {
-        if !self.is_reported.swap(why_wrong.is_some(), Relaxed)
-            && let (Some(why), Some(expected)) = (why_wrong, self.expected.get())
+        if let (Some(why), Some(expected)) = (why_wrong, self.expected.get())
+            && !self.is_reported.swap(true, Relaxed)
         {
-            tracing::warn!(url = input::without_password(&self.url), expected = expected.service, "{why}");
+            tracing::warn!(url = input::without_password(&self.url), expected, "{why}");
         }
     }
 
@@ -202,13 +200,13 @@ impl Instance {
         &self,
         http: &reqwest::Client,
         mut request: Outgoing,
-        expected: &Expected,
+        expected: &'static str,
         limit: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        request.headers.insert(EXPECTED_SERVICE, HeaderValue::from_static(expected.service));
+        request.headers.insert(EXPECTED_SERVICE, HeaderValue::from_static(expected));
         let response = request.send(http, &self.url, limit).await?;
         if response.status() == StatusCode::MISDIRECTED_REQUEST
-            && let Some(why) = expected.why_wrong(&Found::in_answer(&response))
+            && let Some(why) = why_wrong(expected, service_in(&response).as_deref())
         {
             self.report(Some(&why));
             return Err(self.not_sent(&why));

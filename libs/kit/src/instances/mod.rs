@@ -9,7 +9,7 @@
 //! | `search.rs` | adds new instances, and forgets those that have gone |
 //! | `checks.rs` | asks each instance whether it is ready |
 //! | `health.rs` | decides what checks and requests say about an instance |
-//! | `expected.rs` | decides whether a URL leads to the wrong program |
+//! | `expected.rs` | decides whether a URL leads to the wrong service |
 //! | `instance.rs` | sends a request to one instance |
 //!
 //! The choice of an instance for a request is left to [`Peer`](crate::Peer) and to the front door.
@@ -32,7 +32,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::expected::Expected;
 pub use self::health::Status;
 pub use self::instance::Instance;
 use self::instance::Known;
@@ -103,11 +102,12 @@ impl Instances {
         checks::check_where(&self.list(), http, |_| true).await;
     }
 
-    /// Keeps work away from the URLs of a fixed list that do not lead to `service`.
+    /// Keeps work away from the URLs of a fixed list that lead to another service than `service`.
     pub(crate) fn expect(&self, service: &'static str) {
         if self.search.is_none() {
-            let expected = Arc::new(Expected::new(service));
-            self.list().iter().for_each(|instance| _ = instance.expected.set(expected.clone()));
+            for instance in self.list() {
+                instance.expected.get_or_init(|| service);
+            }
         }
     }
 

@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// Names the instance that sent the response, so that clients can see the load balancing.
-const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
+pub(crate) const SERVED_BY: HeaderName = HeaderName::from_static("served-by");
 
 /// What the layers need to know of a service.
 pub(super) struct Layers {
@@ -49,7 +49,7 @@ pub(super) struct Layers {
 impl Layers {
     pub(super) fn apply_to(self, routes: Router) -> Router {
         let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
-        let served_by = HeaderValue::from_str(&instance).unwrap_or(HeaderValue::from_static("unnamed"));
+        let served_by = served_by(&instance);
         let metrics = Arc::new(metrics);
         let refused = metrics.refused.clone();
         let refuse = move |_: BoxError| {
@@ -72,8 +72,7 @@ impl Layers {
             // `concurrency_limit` would count each route by itself. A permit ends with the handler, not with the body, so
             // an event stream does not count.
             .layer(GlobalConcurrencyLimitLayer::new(in_flight_max))
-            // The front door keeps the name of the service whose response it passes on.
-            .layer(SetResponseHeaderLayer::if_not_present(SERVED_BY, served_by))
+            .layer(served_by)
             .map_request(begin_trace)
             .layer(trace)
             .map_request(become_parent)
@@ -82,6 +81,12 @@ impl Layers {
             .layer(CatchPanicLayer::custom(panicked));
         routes.layer(stack)
     }
+}
+
+/// Adds [`SERVED_BY`]. The front door keeps the name of the service whose response it passes on.
+pub(super) fn served_by(instance: &str) -> SetResponseHeaderLayer<HeaderValue> {
+    let name = HeaderValue::from_str(instance).unwrap_or(HeaderValue::from_static("unnamed"));
+    SetResponseHeaderLayer::if_not_present(SERVED_BY, name)
 }
 
 /// Gives the handler the fault points, and drops its response if a fault asks for that.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
-use axum::routing::put;
+use axum::routing::{get, put};
 use axum::{Json, Router};
 use service_kit::instances::Status;
 use service_kit::{CallError, Hosts, HttpService, Peer, http_client};
@@ -147,19 +147,16 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
 }
 
 #[tokio::test]
-async fn a_url_of_another_program_gets_no_work_and_is_named_by_the_caller() {
+async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
     let work = |answer: usize| Router::new().route("/work", put(async move || Json(answer)));
     let (right, wrong) =
         (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
-    let (foreign, [inside, by_network]) = (Service::start(&[Mode::Well; 2]), both_ways(&wrong));
-    for (wrong_url, found) in
-        [(inside, "other"), (by_network, "other"), (foreign.urls[1].clone(), "another program")]
-    {
+    for wrong_url in both_ways(&wrong) {
         let peer_of = |urls: &[String]| {
             Peer::checked_by_caller(&http_client(), "demo", urls, NEVER).unwrap().only_to("demo")
         };
         let (peer, why) =
-            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is {found}"));
+            (peer_of(&[right.url.clone(), wrong_url.clone()]), format!("{wrong_url}: it is other"));
         assert_eq!(shares(&peer_of(peer.base_urls())).await, [6, 0], "from the first call on");
         let caller = start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
         let remark = async || testkit::send(http_client().get(format!("{}/readyz", caller.url))).await.text;
@@ -168,12 +165,34 @@ async fn a_url_of_another_program_gets_no_work_and_is_named_by_the_caller() {
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
         assert!(remark().await.contains(&why), "after a check");
 
-        // Alone, a program without a name may be a user's own version of the service.
-        match call(&peer_of(&[wrong_url])).await {
-            Err(CallError::Unreachable { reason, .. }) => {
-                assert!(found == "other" && reason.contains(&why), "{reason}")
-            }
-            answer => assert_eq!((found, answer.unwrap()), ("another program", 1)),
+        let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
+        assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_that_answers_a_check_itself_does_not_make_its_url_wrong() {
+    for (path, status, body) in [
+        ("/readyz", StatusCode::FORBIDDEN, "<html>"),
+        ("/healthz", StatusCode::OK, "ok"),
+        ("/healthz", StatusCode::OK, r#"{"status": "ok", "service": "proxy"}"#),
+    ] {
+        let behind_proxy = |at: usize| {
+            let work = Router::new().route("/work", put(async move || Json(at)));
+            let instance = service().router((work, Default::default()));
+            let proxy =
+                Router::new().route(path, get(async move || (status, body))).fallback_service(instance);
+            let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let running = service_kit::serve(listener, proxy, Hosts::default(), CancellationToken::new());
+            format!("http://{}", running.addr)
+        };
+        let urls = [0, 1].map(behind_proxy);
+        let peer = Peer::checked_by_caller(&http_client(), "demo", &urls, NEVER).unwrap().only_to("demo");
+        let checked = if status.is_success() { Status::Serving } else { Status::Unready };
+        // The first call asks /healthz, so each of the two paths is asked last once.
+        for _ in 0..2 {
+            check_until(&peer, &[checked; 2]).await;
+            assert_eq!(shares(&peer).await, [3, 3], "{path}: {body}");
         }
     }
 }

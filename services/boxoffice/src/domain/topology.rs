@@ -22,7 +22,7 @@ pub(crate) enum Health {
     Up,
     /// Running, but not ready.
     Unready,
-    /// Refuses connections, or is another program.
+    /// Refuses connections, or is another service.
     Down,
 }
 

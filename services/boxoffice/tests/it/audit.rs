@@ -38,7 +38,7 @@ fn inventory() -> Stub {
     let not_found = (
         axum::http::StatusCode::NOT_FOUND,
         [("content-type", "application/problem+json")],
-        r#"{"type":"/problems/not-found","title":"Not found","status":404,"detail":"no such event"}"#,
+        r#"{"type":"/problems/event-not-found","title":"Not found","status":404,"detail":"no such event"}"#,
     );
     Stub::with(
         Router::new()
@@ -122,13 +122,21 @@ async fn a_ledger_out_of_reach_leaves_the_money_unknown() {
 }
 
 #[tokio::test]
+async fn the_404_of_a_proxy_does_not_say_that_inventory_has_lost_the_event() {
+    let proxy = Stub::with(Router::new().fallback(async || axum::http::StatusCode::NOT_FOUND));
+    let (checkout, billing, gateway) = (checkout(), billing(), gateway(1));
+    let door = door(&proxy, &checkout, &billing, gateway.url()).await;
+    assert_eq!(door.json("/v1/audit/gala").await["verdict"], "unknown");
+}
+
+#[tokio::test]
 async fn an_event_that_nobody_knows_is_404() {
     let (inventory, checkout, billing, gateway) = (inventory(), checkout(), billing(), gateway(1));
     let door = door(&inventory, &checkout, &billing, gateway.url()).await;
     let response = door.get("/v1/audit/nothing").await;
     assert_eq!(response.status(), 404);
     let problem: Value = response.json().await.expect("a problem");
-    assert_eq!(problem["type"], "/problems/not-found");
+    assert_eq!(problem["type"], "/problems/event-not-found");
     assert_eq!(door.get("/v1/audit/NOT-AN-ID").await.status(), 400);
 }
 
