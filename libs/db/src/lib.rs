@@ -60,6 +60,7 @@ mod migrate;
 mod pool;
 mod postgres;
 mod primary;
+mod slot;
 mod sqlite;
 mod tx;
 mod work;

@@ -48,7 +48,7 @@ macro_rules! with_snapshot {
     ($db:expr, $c:ident => $body:expr) => {
         $crate::with_reader!($db, __snapshot_in_time, connection => {
             // With a `sqlx::Transaction`, each service would compile sqlx's pool and its code that opens connections. None is
-            // needed: after an error, `with_reader!` closes the connection, which ends the transaction.
+            // needed: if the read fails or is dropped, `with_reader!` ends the transaction.
             $crate::__Runs::run(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *connection;
             // Its own block, so that a `return` in `body` also ends the transaction.
@@ -66,7 +66,7 @@ macro_rules! __read {
         $crate::__read!($engine, __in_time, $c => $body)
     };
     ($engine:expr, $in_time:ident, $c:ident => $body:expr) => {
-        match $engine.readers().lend().await {
+        match $engine.reader().await {
             Ok(mut lent) => {
                 let $c = lent.connection();
                 let result = $crate::$in_time(async { $body }).await;

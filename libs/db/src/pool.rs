@@ -21,15 +21,12 @@ use std::{
 use futures::future::{BoxFuture, join_all};
 use parking_lot::{Mutex, MutexGuard};
 use sqlx::{ConnectOptions as _, Connection};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    task::yield_now,
-    time::timeout,
-};
+use tokio::{sync::Semaphore, task::yield_now, time::timeout};
 
 use crate::{
     errors::{out_of_date, timed_out},
     primary::{Primary, ServerId},
+    slot::Slot,
     sqlite::files::Files,
 };
 
@@ -53,7 +50,7 @@ const CHECK_MAX: Duration = Duration::from_secs(1);
 const MAKESHIFT_FOR: Duration = Duration::from_secs(1);
 
 /// Connections to the same database.
-pub struct Pool<C: Connection> {
+pub(crate) struct Pool<C: Connection> {
     open: Box<dyn Fn() -> Opening<C> + Send + Sync>,
     check: Check<C>,
     primary: Arc<Primary>,
@@ -112,7 +109,7 @@ pub struct Lent<C: Connection> {
     expires: Option<Instant>,
     uses: UsesInARow,
     pool: Arc<Pool<C>>,
-    _permit: OwnedSemaphorePermit,
+    slot: Slot,
 }
 
 impl<C: Connection> Pool<C> {
@@ -149,22 +146,30 @@ impl<C: Connection> Pool<C> {
     }
 
     /// Waits for a connection that is free, or opens one.
-    pub async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
+    pub(crate) async fn lend(self: &Arc<Self>) -> sqlx::Result<Lent<C>> {
         let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
         if let Check::Files(files) = &self.check {
             files.check_if_due()?;
         }
+        let is_on_server = !matches!(self.check, Check::Files(_));
+        let slot = Slot::new(permit, is_on_server);
         let (connection, primary, expires, uses) = match self.take_idle().await {
             Some(Idle { connection, primary, expires, uses, .. }) => (connection, primary, expires, uses),
             None => {
-                let opened =
-                    timeout(WAIT_MAX, (self.open)()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
+                let opened = match timeout(WAIT_MAX, (self.open)()).await {
+                    Ok(Ok(opened)) => opened,
+                    Ok(Err(refused)) => {
+                        slot.free();
+                        return Err(refused);
+                    }
+                    Err(_) => return Err(sqlx::Error::PoolTimedOut),
+                };
                 let expires = opened.is_makeshift.then(|| Instant::now() + MAKESHIFT_FOR);
                 (opened.connection, opened.primary, expires, UsesInARow::default())
             }
         };
-        Ok(Lent { connection, primary, expires, uses, pool: self.clone(), _permit: permit })
+        Ok(Lent { connection, primary, expires, uses, pool: self.clone(), slot })
     }
 
     /// Returns the connection that was used last, if it is still usable. If it is not, the older ones are not either.
@@ -264,8 +269,10 @@ impl<C: Connection> Lent<C> {
         let mut idle = self.pool.idle();
         idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
         if succeeded {
-            let Self { connection, primary, expires, uses, .. } = self;
+            let Self { connection, primary, expires, uses, slot, .. } = self;
             idle.push(Idle { connection, primary, since: Instant::now(), expires, uses });
+            drop(idle);
+            slot.free();
         }
     }
 }

@@ -76,13 +76,13 @@ impl<T> Ended<T> {
     /// [`crate::is_outcome_unknown`] recognises it, wherever it is passed on to.
     pub async fn finish(self) -> sqlx::Result<T> {
         match self.tx.inner {
-            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.end(self.commit).await?,
+            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.commit).await?,
             Inner::Sqlite(SqliteTx::Shared(_)) => {}
             Inner::Postgres { work, is_single: true } => {
                 work.ensure_on_primary().map_err(commit_error)?;
-                work.done(true);
+                work.end(true);
             }
-            Inner::Postgres { work, .. } => work.end(self.commit).await?,
+            Inner::Postgres { work, .. } => work.finish(self.commit).await?,
         }
         Ok(self.value)
     }

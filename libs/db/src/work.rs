@@ -38,6 +38,8 @@ impl<C: Runs> Pool<C> {
 }
 
 /// A connection with work in progress. Dropped, the work is rolled back in the background.
+///
+/// The connection keeps its slot in the pool meanwhile, so callers that give up cause no further sessions.
 #[derive(Debug)]
 pub struct Work<C: Runs> {
     /// `None` after its end.
@@ -59,7 +61,7 @@ impl<C: Runs> Work<C> {
     }
 
     /// Commits or rolls back a transaction.
-    pub(crate) async fn end(mut self, commit: bool) -> sqlx::Result<()> {
+    pub(crate) async fn finish(mut self, commit: bool) -> sqlx::Result<()> {
         self.ensure_on_primary()?;
         let ended = match commit {
             true => __in_time(self.connection().run("commit"))
@@ -69,12 +71,12 @@ impl<C: Runs> Work<C> {
             false => __in_time(self.connection().run("rollback")).await,
         };
         // The level serializable refuses commits all the time, and that says nothing about the connection.
-        self.done(ended.as_ref().err().is_none_or(is_serialization_failure));
+        self.end(ended.as_ref().err().is_none_or(is_serialization_failure));
         ended
     }
 
     /// Returns the connection after work that has no transaction, or has ended it.
-    pub(crate) fn done(mut self, succeeded: bool) {
+    pub fn end(mut self, succeeded: bool) {
         if let Some(lent) = self.lent.take() {
             lent.end(succeeded);
         }

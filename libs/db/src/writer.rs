@@ -70,6 +70,6 @@ async fn commit(
         }
         all.push(results);
     }
-    transaction.done(true);
+    transaction.end(true);
     Ok(all)
 }

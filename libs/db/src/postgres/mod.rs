@@ -31,7 +31,7 @@ use crate::{
     errors::{READ_ONLY, cannot_write},
     migrate,
     pool::{__in_time, Check, Pool},
-    work::Runs as _,
+    work::{Runs as _, Work},
 };
 
 /// Connections for writes.
@@ -106,9 +106,10 @@ impl PostgresDb {
         Ok(connection.close().await?)
     }
 
-    /// Connections for reads.
-    pub fn readers(&self) -> &Arc<Pool<PgConnection>> {
-        &self.readers
+    /// Lends a connection for a read. The server continues a statement whose caller has given up, so the
+    /// connection waits for its end, as after a write.
+    pub async fn reader(&self) -> sqlx::Result<Work<PgConnection>> {
+        Ok(Work::new(self.readers.lend().await?))
     }
 
     /// Connections for writes.

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use sqlx::{AssertSqlSafe, Row as _};
 use sqlx_postgres::{PgConnectOptions, PgConnection};
 
-use crate::{migrate, primary::ServerId};
+use crate::{migrate, primary::ServerId, slot::SOCKET_CHECK_EVERY};
 
 /// For all sessions.
 pub(super) const ALWAYS: [(&str, &str); 10] = [
@@ -58,14 +58,19 @@ pub(super) enum Session {
 /// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Each other value waits for the disk, and
 ///   remains. It is set in any case, so that a reload of the server's files does not turn it off.
 /// * Only PostgreSQL 17 and later have `transaction_timeout`.
+/// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL 14
+///   has that on Linux. Some other systems refuse the setting.
 pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<Session> {
     let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
+    let check_ms = SOCKET_CHECK_EVERY.as_millis();
     // Not a prepared statement, and nothing is set behind a pooler: other clients would get the same session.
     let sql = format!(
         "select has_settings, current_setting('transaction_read_only') = 'on', pg_postmaster_start_time(),
             (select count(set_config(name, case when name = 'transaction_timeout' then '0'
                                                 when setting = 'off' then 'on' else setting end, false))
-             from pg_settings where has_settings and name in ('synchronous_commit', 'transaction_timeout'))
+             from pg_settings where has_settings and name in ('synchronous_commit', 'transaction_timeout')),
+            (select count(set_config(name, '{check_ms}', false)) from pg_settings
+             where has_settings and name = 'client_connection_check_interval' and version() like '%linux%')
          from (select bool_and(source = 'client') as has_settings from pg_settings where name in ({names})) as checked"
     );
     let row = sqlx::Executor::fetch_one(connection, AssertSqlSafe(sql)).await?;
@@ -133,7 +138,7 @@ pub(super) async fn warn_of_server(connection: &mut PgConnection) -> sqlx::Resul
 pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
     let given = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
     let mut names: Vec<_> = ALWAYS.iter().chain(&PLANS).map(|(name, _)| *name).collect();
-    names.push("transaction_timeout");
+    names.extend(["transaction_timeout", "client_connection_check_interval"]);
     names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
     // PostgreSQL accepts each beginning of off, false and no.
     let is_off = ["of", "f", "n", "0"].iter().any(|off| given.contains(&format!("synchronous_commit={off}")));

@@ -33,7 +33,7 @@ use self::path::{has_unused_query, path_of, uri_of, with_suffix};
 use crate::{
     errors::{cannot_write, timed_out},
     migrate,
-    pool::Pool,
+    pool::{Lent, Pool},
     tx::SqliteTx,
     writer::Writer,
 };
@@ -120,9 +120,9 @@ impl SqliteDb {
         Ok(connection.close().await?)
     }
 
-    /// Connections for reads.
-    pub fn readers(&self) -> &Arc<Pool<SqliteConnection>> {
-        &self.readers
+    /// Lends a connection for a read.
+    pub async fn reader(&self) -> sqlx::Result<Lent<SqliteConnection>> {
+        self.readers.lend().await
     }
 
     pub(crate) fn file_locks(&self) -> FileLocks {
@@ -152,7 +152,7 @@ impl SqliteDb {
             .map_err(|error| cannot_write(format!("its disk accepts no more data: {error}")))?;
         if has_refused {
             let trial =
-                timeout(LOCK_TRIAL_MAX, async { writer.begin("begin immediate").await?.end(false).await });
+                timeout(LOCK_TRIAL_MAX, async { writer.begin("begin immediate").await?.finish(false).await });
             trial.await.map_err(|_| timed_out("another process holds the write lock of its file"))??;
             writer.set_refused(false);
         }

@@ -1,6 +1,7 @@
 //! Both engines through the same code.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
+mod abandoned;
 mod agreement;
 mod files;
 mod groups;

@@ -1,0 +1,118 @@
+//! Statements on PostgreSQL whose callers have given up.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use service_db::{Db, with_reader, with_writer};
+use sqlx::{Connection as _, Executor as _};
+use sqlx_postgres::PgConnection;
+use testkit::eventually;
+use tokio::time::timeout;
+
+use crate::relay::{Cut, Relay};
+use crate::support::{SOON, address_of, ask, connect};
+
+const PATIENCE: Duration = Duration::from_millis(200);
+const WAITING: &str = "select count(*)::text from pg_stat_activity
+    where datname = current_database() and wait_event_type = 'Lock'";
+
+async fn read(db: &Db) -> sqlx::Result<()> {
+    with_reader!(db, c => sqlx::query("select from account").execute(c).await.map(drop))
+}
+
+async fn write(db: &Db) -> sqlx::Result<()> {
+    with_writer!(db, c => sqlx::query("delete from account").execute(c).await.map(drop))
+}
+
+/// The table is locked until the result is dropped.
+async fn lock_table(url: &str) -> PgConnection {
+    let mut holder = PgConnection::connect(url).await.unwrap();
+    holder.execute("begin; lock table account").await.unwrap();
+    holder
+}
+
+async fn until_waiting(url: &str, count: &str) {
+    let has_count = async || (ask(url, WAITING).await == count).then_some(());
+    eventually(SOON, &format!("{count} waiting sessions"), has_count).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn callers_that_give_up_behind_a_locked_table_cause_no_further_sessions() {
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    let holder = lock_table(database.url()).await;
+    let mut full_rounds = 0;
+    eventually(SOON, "five rounds in which all connections wait", async || {
+        let both = async || tokio::join!(read(&db), write(&db));
+        join_all((0..40).map(|_| timeout(PATIENCE, both()))).await;
+        let waiting: u32 = ask(database.url(), WAITING).await.parse().unwrap();
+        assert!(waiting <= 6, "{waiting} sessions wait");
+        full_rounds += u32::from(waiting == 6);
+        (full_rounds == 5).then_some(())
+    })
+    .await;
+    drop(holder);
+    read(&db).await.unwrap();
+    write(&db).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_connection_of_an_abandoned_snapshot_is_used_again_without_its_transaction() {
+    const STATE: &str = "select pg_backend_pid(), current_setting('transaction_isolation')";
+    let Some(database) = testkit::postgres().await else { return };
+    let db = connect(database.url()).await;
+    let (begun, pid) = tokio::sync::oneshot::channel::<i32>();
+    let snapshot = async {
+        service_db::with_snapshot!(db, c => {
+            begun.send(sqlx::query_scalar(STATE).fetch_one(c).await?).unwrap();
+            std::future::pending::<sqlx::Result<()>>().await
+        })
+    };
+    let pid = tokio::select! {
+        ended = snapshot => panic!("{ended:?}"),
+        pid = pid => pid.unwrap(),
+    };
+    let state = async || -> (i32, String) {
+        with_reader!(db, c => sqlx::query_as(STATE).fetch_one(c).await).unwrap()
+    };
+    let (_, isolation) = eventually(SOON, "the same session", async || {
+        join_all([state(), state()]).await.into_iter().find(|(session, _)| *session == pid)
+    })
+    .await;
+    assert_eq!(isolation, "read committed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_session_ends_with_its_socket() {
+    const CAN_CHECK: &str =
+        "select (current_setting('server_version_num')::int >= 140000 and version() ~ 'linux')::text";
+    let Some(database) = testkit::postgres().await else { return };
+    connect(database.url()).await.close().await;
+    if ask(database.url(), CAN_CHECK).await != "true" {
+        return testkit::skip_on_this_system("PostgreSQL 14 or newer on Linux");
+    }
+    let _holder = lock_table(database.url()).await;
+    let mut waiter = service_db::connect_to_postgres(database.url()).await.unwrap();
+    tokio::select! {
+        ended = waiter.execute("set lock_timeout = 0; select from account") => panic!("{ended:?}"),
+        () = until_waiting(database.url(), "1") => {}
+    }
+    drop(waiter);
+    until_waiting(database.url(), "0").await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_that_die_silently_during_abandoned_reads_are_replaced() {
+    let Some(database) = testkit::postgres().await else { return };
+    let relay = Relay::start("127.0.0.1:0", address_of(&database)).await.unwrap();
+    let db = connect(&format!("{}?host=127.0.0.1&port={}", database.url(), relay.address.port())).await;
+    let holder = lock_table(database.url()).await;
+    tokio::select! {
+        ended = join_all([read(&db), read(&db)]) => panic!("{ended:?}"),
+        () = until_waiting(database.url(), "2") => {}
+    }
+    relay.cut(Cut::Forget).await;
+    drop(holder);
+    eventually(SOON, "a read", async || read(&db).await.ok()).await;
+}
