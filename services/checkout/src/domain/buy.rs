@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
+use futures::future::try_join_all;
 use guard::{ClientConnection, fence};
 use service_db::is_outcome_unknown;
 use ticketing_types::checkout::PurchaseView;
@@ -176,20 +176,22 @@ impl Checkout {
         })
     }
 
-    /// Returns the newest purchases, of one buyer or of all. Leaves out one whose id might not stay valid.
+    /// Returns the newest purchases, of one buyer or of all. Leaves out one that was deleted meanwhile.
     pub(crate) async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
         let listed = self.store.list(buyer, limit).await?.into_iter().map(|purchase| async {
-            match purchase.answer_status {
-                Some(_) => Some(purchase),
-                None => self.announce(purchase).await.ok(),
-            }
+            let stays = purchase.answer_status.is_some() || self.keep(&purchase).await?;
+            Ok::<_, sqlx::Error>(stays.then_some(purchase))
         });
-        Ok(join_all(listed).await.into_iter().flatten().collect())
+        Ok(try_join_all(listed).await?.into_iter().flatten().collect())
     }
 
-    /// Makes sure that an unfinished purchase is never deleted, before the buyer gets its id.
+    /// Keeps an unfinished purchase, before the buyer gets its id.
     async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
-        let stays = purchase.was_taken_over() || self.store.announce(&purchase.id).await?;
-        if stays { Ok(purchase) } else { Err(CheckoutError::Unknown(None)) }
+        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::Unknown(None)) }
+    }
+
+    /// Makes sure that an unfinished purchase is never deleted. Returns `false` if it is already gone.
+    async fn keep(&self, purchase: &Purchase) -> sqlx::Result<bool> {
+        Ok(purchase.was_taken_over() || self.store.announce(&purchase.id).await?)
     }
 }

@@ -1,8 +1,10 @@
 //! One purchase from the request to the answer, in fair weather and in foul.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
+use service_db::interception::{Decide, WriteFault, intercept_writes};
 use testkit::{TestDb, for_each_engine, send};
 
 use crate::shop::{SOON, Shop, order};
@@ -146,6 +148,26 @@ for_each_engine! {
         shop.world.go_on();
         assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
         shop.wait_for_status(listed.as_str().unwrap(), "completed").await;
+    }
+
+    async fn a_list_fails_rather_than_leave_out_a_purchase_that_waits(db: TestDb) {
+        let cannot_write: Arc<Decide> =
+            Arc::new(|writer| writer.contains("::announce").then_some(WriteFault::Before));
+        intercept_writes(db.url(), &cannot_write);
+        let shop = Shop::open_with(db, 10, 1, |config| {
+            config.call_timeout = SOON;
+            config.recovery_stale = SOON;
+        })
+        .await;
+        shop.world.next(Call::PlaceHold, Trouble::StuckThenBusy);
+        let buyer = tokio::spawn(send(shop.buying("k-1", &order("ann", 1))));
+        let is_waiting = async || (shop.world.calls(Call::PlaceHold) == 1).then_some(());
+        testkit::eventually(SOON, "a hold that waits", is_waiting).await;
+        assert_eq!(shop.get("/v1/purchases").await.outcome(), (503, "database-busy"));
+        drop(cannot_write);
+        assert_eq!(shop.get("/v1/purchases").await.body["purchases"][0]["status"], "pending");
+        shop.world.go_on();
+        buyer.await.unwrap();
     }
 
     async fn another_program_at_a_url_rejects_no_purchase(db: TestDb) {
