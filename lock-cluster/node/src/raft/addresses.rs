@@ -160,7 +160,7 @@ mod tests {
         (1..).zip(hosts.split(' ').map(node)).collect()
     }
 
-    /// Returns the book of member 1.
+    /// Returns the address book of member 1.
     fn book(list: &str) -> AddressBook {
         AddressBook::new(1, Addresses::Logged, members(list))
     }
