@@ -22,16 +22,16 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
             && says(ending, "is expected with --strategy none")
     );
     assert!(status == Some(0) && ending.contains("\nResult: DAMAGE, exit status 0. The damage was expected"));
-    assert!(
-        !ending.contains("check") && !ending.contains("audit") && !text.contains("race reproduced"),
-        "{text}"
-    );
+    // The suggested command begins with the path of the program, which can contain any word.
+    let next = ending.split_once("To see the lock prevent this:\n").unwrap().1.lines().next().unwrap();
+    let prose = ending.replace(next, "");
+    assert!(!prose.contains("check") && !prose.contains("audit"), "{text}");
+    assert!(!text.contains("race reproduced"), "{text}");
     for name in ["r.html", "r.md"] {
         let file = std::fs::read_to_string(out.path().join(name)).unwrap();
         assert!(file.find(happened).unwrap() < file.find("Result: DAMAGE").unwrap(), "{name}");
     }
 
-    let next = ending.split_once("To see the lock prevent this:\n").unwrap().1.lines().next().unwrap();
     assert!(
         next.ends_with(&format!("loadtest sale {flags} --strategy raft")) || next.contains("loadtest' sale"),
         "{next}"
