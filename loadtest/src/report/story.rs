@@ -108,9 +108,7 @@ fn lessons(experiments: &[ExperimentReport]) -> Vec<String> {
         .into_iter()
         .any(has_damage)
     {
-        lessons.push(
-            "Without a shared lock, two requests read the same data, and both sell or charge.".to_owned(),
-        );
+        lessons.push("In a race, two requests read the same data, and both sell or charge.".to_owned());
     }
     if has_damage(Experiment::PausedHolder) {
         lessons.push("A paused request loses its lock, so a check must refuse its late write.".to_owned());

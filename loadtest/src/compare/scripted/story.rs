@@ -25,7 +25,7 @@ pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
         let names: Vec<_> = worst.iter().filter(|run| run.1 == *state).map(|run| run.0.name()).collect();
         (!names.is_empty()).then(|| format!("With the strategy {}, {words}.", names.join(" or ")))
     });
-    let cause = "Without a shared lock, two requests read the same data, and both sell or charge.";
+    let cause = "In a race, two requests read the same data, and both sell or charge.";
     let has_damage = worst.iter().any(|run| run.1 == State::Damage);
     Story {
         happened: sentences.collect::<Vec<_>>().join(" "),
