@@ -90,7 +90,8 @@ pub(crate) fn router(
     let document = openapi::complete(document, token.is_some());
     let page = page::routes(files, app.public_url.clone());
     let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
-    (router.layer(from_fn_with_state(token, presenter::admit)), document)
+    let guarded = router.layer(from_fn_with_state(token, presenter::admit));
+    (guarded.merge(page::typed_addresses()), document)
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, HeaderName, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use qrcode::{QrCode, render::svg};
 use serde::Deserialize;
@@ -52,6 +52,25 @@ pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
             router.route(path, get(move |files: State<PageFiles>| file(files, ApiPath(name.to_owned()))));
     }
     router.with_state(files)
+}
+
+/// Leads guests who type the address by hand to `/buy`. A phone's keyboard adds capitals, a full stop or a
+/// space.
+pub(super) fn typed_addresses() -> Router {
+    let redirect = async |RawQuery(query): RawQuery| match query {
+        Some(query) => Redirect::temporary(&format!("/buy?{query}")),
+        None => Redirect::temporary("/buy"),
+    };
+    let mut router = Router::new();
+    for word in ["buy", "Buy", "bUy", "buY", "BUy", "BuY", "bUY", "BUY"] {
+        for end in ["", "/", ".", "%20"] {
+            let path = format!("/{word}{end}");
+            if path != "/buy" {
+                router = router.route(&path, get(redirect));
+            }
+        }
+    }
+    router
 }
 
 #[derive(Deserialize)]

@@ -43,6 +43,20 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
 }
 
 #[tokio::test]
+async fn a_guest_who_types_the_address_by_hand_reaches_the_page_for_phones() {
+    let presenter = PresenterArgs { presenter_token: Secret::new("no guest knows this") };
+    let door = Door::open(Config { presenter, ..config() }).await;
+    for path in ["/buy/", "/Buy", "/BUY/", "/buy.", "/Buy%20"] {
+        for query in ["", "?lang=es"] {
+            let response = door.get(&format!("{path}{query}")).await;
+            assert_eq!(response.status(), 200, "{path}");
+            assert!(response.url().as_str().ends_with(&format!("/buy{query}")), "{}", response.url());
+        }
+    }
+    assert_eq!(door.get("/buyer").await.status(), 404);
+}
+
+#[tokio::test]
 async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     let parent = tempfile::tempdir().expect("a folder");
     let folder = parent.path().join("page");
