@@ -307,7 +307,9 @@ function replaceClock() {
       return (date = read()) => format?.call(this)(date);
     },
   });
-  performance.now = () => read() - startMs;
+  // en: Node.js 18 refuses an assignment to this property.
+  // es: Node.js 18 rechaza una asignación a esta propiedad.
+  Object.defineProperty(performance, "now", { value: () => read() - startMs, writable: true });
   process.uptime = () => performance.now() / 1000;
   const hrtime = ([seconds, nanos] = [0, 0]) => {
     const ms = read() - seconds * 1000 - nanos / 1e6;

@@ -19,6 +19,7 @@ const EARLIER: &[[u64; 2]] = &[
     [0x9c18_9a39_9d74_cfbc, 0x9b76_0bad_8af1_f598], // shop.mjs
     [0xb090_a683_2757_6e97, 0x3eaf_d745_e768_ebff], // shop.mjs
     [0x3baf_7702_7a42_dc10, 0x4194_2778_af8a_3b24], // shop.mjs
+    [0x1c31_a81c_c0d7_0032, 0x4440_45f7_0025_5ce4], // shop.mjs
 ];
 
 /// Returns a line for the learner if it has replaced the file in the current folder.
