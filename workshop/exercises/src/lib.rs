@@ -30,6 +30,8 @@ mod model;
 pub mod plan;
 mod program;
 
-pub use cli::{COULD_NOT_RUN, ExerciseArgs, Judgement, Language, Sources, Task, parse_timeout, run};
+pub use cli::{
+    COULD_NOT_RUN, ExerciseArgs, Judgement, Language, OldRuntime, Sources, Task, parse_timeout, run,
+};
 pub use hints::HINTS;
 pub use lang::Lang;

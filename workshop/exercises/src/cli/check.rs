@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::report::Report;
+use super::runtime::OldRuntime;
 use super::watch::Sources;
 use super::{UNKNOWN, could_not_run, note, say};
 use crate::catalogue::Exercise;
@@ -70,7 +71,16 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
             note(&report.unknown(&error));
             UNKNOWN
         }
-        Err(error) => could_not_run(lang, &report.error(&error)),
+        Err(error) => {
+            let reason = match (OldRuntime::behind(&error, program).await, &error) {
+                // The command may start a program that does not use the helper, so its output still matters.
+                (Some(old), Error::Run { world, who, output, .. }) => {
+                    format!("{}\n\n{}", old.in_command(lang), report.output(*world, *who, output))
+                }
+                _ => report.error(&error),
+            };
+            could_not_run(lang, &reason)
+        }
     }
 }
 

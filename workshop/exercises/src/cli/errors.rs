@@ -4,6 +4,7 @@ use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 
 use super::report::Report;
+use super::runtime::Runtime;
 use super::table::{Narrator, copy_name};
 use super::{causes, limits, line_ends, old_helper};
 use crate::judge::Error;
@@ -51,13 +52,11 @@ impl Report<'_> {
                     io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
                     _ => error.to_string(),
                 };
-                let needed = match name.to_str().filter(|_| error.kind() == io::ErrorKind::NotFound) {
-                    Some("node" | "nodejs") => Some("Node.js 18+ (https://nodejs.org)"),
-                    Some("python3" | "python") => Some("Python 3.8+ (https://www.python.org)"),
-                    Some("cargo") => Some("Rust (https://rustup.rs)"),
-                    _ => None,
-                };
-                if let Some(needed) = needed {
+                if let Some(runtime) = Runtime::started_by(self.program)
+                    && error.kind() == io::ErrorKind::NotFound
+                    && !name.as_encoded_bytes().contains(&b'/')
+                {
+                    let needed = runtime.download();
                     let word = name.display();
                     return tr!(
                         lang,

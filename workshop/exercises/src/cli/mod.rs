@@ -7,6 +7,7 @@ mod limits;
 mod line_ends;
 mod old_helper;
 mod report;
+mod runtime;
 mod starters;
 mod table;
 mod task;
@@ -25,6 +26,7 @@ use crate::lang::{Lang, tr, translate};
 use crate::layout::{self, paragraph};
 use crate::plan::{self, exercise_command};
 use crate::program::Program;
+pub use runtime::OldRuntime;
 pub use starters::Language;
 pub use task::{Judgement, Task};
 pub use watch::Sources;
@@ -91,7 +93,12 @@ async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
     let needs_number = args.hint || args.hint_step.is_some() || args.solution || args.watch;
     match (args.what.as_deref(), args.command.as_slice()) {
         (None, _) if !needs_number => say(&list(lang)),
-        (Some("init"), []) => starters::init(language, lang)?,
+        (Some("init"), []) => {
+            starters::init(language, lang)?;
+            if let Some(old) = OldRuntime::find(language, args.timeout).await {
+                note(&format!("\n{}", old.in_command(lang)));
+            }
+        }
         (Some("calls"), []) => say(crate::catalogue::CALLS[lang as usize].trim_end()),
         (Some(what @ ("init" | "calls")), [extra, ..]) => {
             let example = exercise_command(lang, if what == "init" { "init --language rust" } else { what });

@@ -18,7 +18,7 @@ pub enum Language {
     /// Python 3.8 or newer
     #[value(alias = "py", alias = "python3")]
     Python,
-    /// Rust, with cargo
+    /// Rust 1.63 or newer, with cargo
     #[value(alias = "rs")]
     Rust,
     /// Node.js 18 or newer

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::report::Report;
+use super::runtime::OldRuntime;
 use super::starters::{self, Language};
 use super::watch::Sources;
 use super::{check, hint};
@@ -77,8 +78,20 @@ impl Task {
 
     /// Judges the program. When the future ends or is dropped, it ends all child processes that started meanwhile.
     pub async fn judge(&self) -> Judgement {
+        self.judge_with_cause().await.0
+    }
+
+    /// Like [`Task::judge`]. Also returns the runtime, if the program could not run because that is too old.
+    pub async fn judge_with_cause(&self) -> (Judgement, Option<OldRuntime>) {
+        let verdict = check::verdict(self.exercise, &self.program, self.lang).await;
+        if let Err(error) = &verdict
+            && let Some(old) = OldRuntime::behind(error, &self.program).await
+        {
+            let text = super::no_verdict(self.lang, &old.in_workshop(self.lang));
+            return (Judgement::Unknown(text), Some(old));
+        }
         let report = Report { exercise: self.exercise, program: &self.program, lang: self.lang };
-        match check::verdict(self.exercise, &self.program, self.lang).await {
+        let judgement = match verdict {
             Ok(verdict) => match &verdict.failure {
                 None => Judgement::Solved(report.solved(&verdict)),
                 Some(failure) => {
@@ -88,6 +101,7 @@ impl Task {
             },
             Err(error) if error.is_a_limit() => Judgement::Undecided(report.unknown(&error)),
             Err(error) => Judgement::Unknown(super::no_verdict(self.lang, &report.error(&error))),
-        }
+        };
+        (judgement, None)
     }
 }

@@ -53,6 +53,13 @@ impl Program {
     pub(crate) fn patience(&self) -> Duration {
         self.timeout * 3
     }
+
+    /// Runs the command without a shop. Returns what it has printed, if it succeeds in time.
+    pub(crate) async fn output(&self) -> Option<String> {
+        let mut process = Process::start(self, &[]).ok()?;
+        tokio::time::timeout(self.timeout, process.wait()).await.ok()?.ok()?;
+        Some(process.end_of_output())
+    }
 }
 
 /// What a copy did that makes a verdict impossible.

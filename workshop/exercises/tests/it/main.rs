@@ -13,6 +13,7 @@ mod mutants;
 mod outages;
 mod plan;
 mod python;
+mod runtimes;
 mod starters;
 mod support;
 mod worlds;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use console::{Color, style};
-use exercises::{HINTS, Judgement, Lang, Language, Task, layout, tr};
+use exercises::{HINTS, Judgement, Lang, Language, OldRuntime, Task, layout, tr};
 
 use super::screen::{Input, Move, Screen, Step, explain_keys, resized};
 use super::view::View;
@@ -44,8 +44,8 @@ pub(super) async fn show(
         let footer = help.hints(&task).pop().unwrap_or_default();
         View { body: paragraph(task.description()), footer, ..step.view() }.draw(0, lang);
         let mut typed = None;
-        let judgement = tokio::select! {
-            judgement = task.judge() => judgement,
+        let (judgement, old_runtime) = tokio::select! {
+            result = task.judge_with_cause() => result,
             () = sources.changed() => continue,
             next = leaving(step.screen, &mut typed) => return Ok(next),
         };
@@ -61,7 +61,7 @@ pub(super) async fn show(
             Judgement::NotYet(_) => step.untick()?,
             Judgement::Unknown(_) | Judgement::Undecided(_) => {} // without a verdict, the tick stays as it is
         }
-        let judged = Judged { step: &step, task: &task, language, judgement: &judgement };
+        let judged = Judged { step: &step, task: &task, language, judgement: &judgement, old_runtime };
         tokio::select! {
             () = sources.changed() => {}
             // The judge has made its table for the old width.
@@ -88,6 +88,8 @@ struct Judged<'a> {
     task: &'a Task,
     language: Language,
     judgement: &'a Judgement,
+    /// Why the program could not run, if the cause is not in the learner's code.
+    old_runtime: Option<OldRuntime>,
 }
 
 impl Judged<'_> {
@@ -122,7 +124,7 @@ impl Judged<'_> {
 
     /// Shows everything if it fits. If not, the newest text comes first, and the latest hint is on each page.
     fn view(&self, help: &Help, last_key: Option<Key>) -> View {
-        let Self { step, task, language, judgement } = *self;
+        let Self { step, task, judgement, .. } = *self;
         let (description, verdict) = (paragraph(task.description()), verdict(judgement));
         let (solution, hints) = match help.shows_solution {
             true => (task.solution().replace("\n\n\n", "\n\n"), Vec::new()),
@@ -130,7 +132,7 @@ impl Judged<'_> {
         };
         let mut view = View {
             body: paragraphs([&description, &verdict, &solution].into_iter().chain(&hints)),
-            footer: paragraph(&standing(step, task, language, judgement)),
+            footer: paragraph(&standing(self)),
             prompt: step.keys(&own_keys(judgement, help.hints_given, step.progress.lang())),
             ..step.view()
         };
@@ -183,7 +185,8 @@ fn coloured(text: &str, colour: Color) -> String {
 }
 
 /// Says where the learner stands, and what to do. The verdict itself can be on another page.
-fn standing(step: &Step<'_>, task: &Task, language: Language, judgement: &Judgement) -> String {
+fn standing(judged: &Judged<'_>) -> String {
+    let Judged { step, task, language, judgement, .. } = *judged;
     let lang = step.progress.lang();
     let state = match judgement {
         Judgement::Solved(_) => return step.done(),
@@ -191,7 +194,11 @@ fn standing(step: &Step<'_>, task: &Task, language: Language, judgement: &Judgem
         Judgement::Unknown(_) => style(tr!(lang, "? Could not run.", "? No se pudo ejecutar.")).yellow(),
         Judgement::Undecided(_) => style(tr!(lang, "? Unknown.", "? Desconocido.")).yellow(),
     };
-    let mut text = format!("{} {}", state.bold(), advice(step, task, language));
+    let advice = match judged.old_runtime {
+        Some(_) => tr!(lang, "Your code is not the cause.", "La causa no es tu código."),
+        None => advice(step, task, language),
+    };
+    let mut text = format!("{} {advice}", state.bold());
     if step.progress.done.contains(&step.part) {
         text += &tr!(
             lang,

@@ -96,7 +96,8 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
     if saved.is_damaged && welcome::repair(&screen, &folder, &progress).await? == Move::Quit {
         return Ok(());
     }
-    let Some(language) = welcome::language(&screen, &folder, &mut progress).await else { return Ok(()) };
+    let language = welcome::language(&screen, &folder, &mut progress, args.timeout).await;
+    let Some(language) = language else { return Ok(()) };
     lead(&screen, &folder, &mut progress, language, args, start_shop).await?;
     let goodbye = tr!(
         progress.lang(),

@@ -1,11 +1,14 @@
-//! The screens before the path: the question for the programming language, and the note about a damaged progress file.
+//! The screens before the path: the question for the programming language, and the notes about an old runtime
+//! and a damaged progress file.
+
+use std::time::Duration;
 
 use clap::ValueEnum as _;
-use exercises::{Lang, Language, layout, plan, tr};
+use exercises::{Lang, Language, OldRuntime, layout, plan, tr};
 
 use super::folder::{DAMAGED_FILE, Folder, PROGRESS_FILE};
 use super::progress::Progress;
-use super::screen::{Input, Move, Screen, workshop_title};
+use super::screen::{Input, Move, Screen, explain_keys, workshop_title};
 use super::view::{View, heading, keys};
 use crate::options;
 use crate::terminal::paragraph;
@@ -13,8 +16,56 @@ use crate::terminal::paragraph;
 const LANGUAGES: [(Language, &str); 3] =
     [(Language::Python, "Python"), (Language::JavaScript, "JavaScript"), (Language::Rust, "Rust")];
 
-/// Returns the learner's programming language, and asks for it the first time. Returns `None` if the learner quits.
-pub(super) async fn language(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
+/// What a learner does about a runtime that is too old.
+enum Decision {
+    Continue,
+    OtherLanguage,
+    Quit,
+}
+
+/// Returns the learner's programming language, after a note if its runtime is too old. Returns `None` if the
+/// learner quits.
+pub(super) async fn language(
+    screen: &Screen,
+    folder: &Folder,
+    progress: &mut Progress,
+    timeout: Duration,
+) -> Option<Language> {
+    loop {
+        let language = choose(screen, folder, progress).await?;
+        let old = screen.stop.run_until_cancelled(OldRuntime::find(language, timeout)).await?;
+        let Some(old) = old else { return Some(language) };
+        match warn(screen, &old, progress.lang()).await {
+            Decision::Continue => return Some(language),
+            Decision::OtherLanguage => progress.language = None,
+            Decision::Quit => return None,
+        }
+    }
+}
+
+async fn warn(screen: &Screen, old: &OldRuntime, lang: Lang) -> Decision {
+    let view = || View {
+        heading: heading(&workshop_title(lang), &[]),
+        body: paragraph(&old.in_workshop(lang)),
+        footer: tr!(lang, "The labs work in any case.", "Los laboratorios funcionan de todos modos."),
+        prompt: keys(&tr!(
+            lang,
+            "Enter continue · o other language · q quit",
+            "Enter continuar · o otro lenguaje · q salir"
+        )),
+        ..View::default()
+    };
+    let understand = |input| match input {
+        Input::Move(Move::Quit) => Ok(Decision::Quit),
+        Input::Move(_) | Input::Enter => Ok(Decision::Continue),
+        Input::Text(key) if key == "o" => Ok(Decision::OtherLanguage),
+        Input::Text(_) => Err(explain_keys(lang)),
+    };
+    screen.ask(lang, view, understand).await
+}
+
+/// Asks for the programming language, unless the learner has chosen one.
+async fn choose(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
     // The container has no Rust, and the learner cannot install it there.
     let offered = if plan::is_in_compose() { &LANGUAGES[..2] } else { &LANGUAGES[..] };
     let names: Vec<_> = offered.iter().map(|(_, name)| *name).collect();
