@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 
+use crate::guess::LAST_ROWS;
 use crate::page::Page;
 use crate::pager::Pager;
 use crate::projector::{self, Findings, Part};
@@ -120,12 +121,7 @@ impl Bench {
     }
 
     /// Shows a part of the lab on the page.
-    pub(crate) async fn show(&self, title: &str, page: &Page, part: Part) -> Result<(), ShopError> {
-        self.show_with(&self.findings, title, page, part).await
-    }
-
-    /// Like [`Bench::show`], for a second experiment with its own findings.
-    pub(crate) async fn show_with(
+    pub(crate) async fn show(
         &self,
         findings: &Findings,
         title: &str,
@@ -230,6 +226,16 @@ impl Bench {
             Some("sold-out") => self.say(words::SOLD_OUT),
             _ => answer.label(),
         }
+    }
+
+    /// Prints a paragraph.
+    pub(crate) async fn tell(&self, text: Word) -> anyhow::Result<()> {
+        self.pager.print(&terminal::wrap(&self.say(text))).await
+    }
+
+    /// Prints the last paragraph of a lab, with room for the lines that follow each lab.
+    pub(crate) async fn conclude(&self, text: &str) -> anyhow::Result<()> {
+        self.pager.print_above(&terminal::wrap(text), LAST_ROWS).await
     }
 
     /// Prints a table. The first row has the heads.

@@ -9,6 +9,8 @@ use ticketing_types::Strategy;
 
 use crate::RightGuess;
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, wait_until};
+use crate::guess::{Effect, Quiz};
+use crate::projector::Part;
 use crate::terminal::time;
 use crate::words::*;
 
@@ -16,11 +18,11 @@ use crate::words::*;
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is lost.
-pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn leader_lost(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     // The learner's browser cannot reach the page of a shop in the workshop's container.
     let has_page = !exercises::plan::is_in_compose();
     if has_page {
-        bench.pager.pause_after_wait(START_SALE).await?;
+        bench.pager.pause(START_SALE).await?;
     }
     let old = leader(bench).await?;
     let plan = bench.sale(Strategy::Raft, 10).await?;
@@ -29,18 +31,28 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     for buyer in 1..=6 {
         if buyer == 4 {
             bench.isolate(old).await?;
-            let isolated = format!("{} {old} {}", bench.say(NODE), bench.say(ISOLATED));
-            rows.push(vec![String::new(), isolated, String::new()]);
         }
         // If the election takes longer than the shop waits for a lock, the buyer must retry. The time includes that.
         let sent = Instant::now();
         let answer = bench.buy_to_the_end(&plan.burst_order(buyer)).await;
         all_served &= answer.is_completed();
-        rows.push(vec![buyer.to_string(), bench.outcome(&answer), time(sent.elapsed())]);
+        // The first buyers open the shop's connections, and the last ones show that the sale continues.
+        let name = match buyer {
+            3 => BEFORE_CUT,
+            4 => AFTER_CUT,
+            _ => continue,
+        };
+        rows.push(vec![bench.say(name), bench.outcome(&answer), time(sent.elapsed())]);
     }
     bench.table(&rows).await?;
     // The front door looks at the members twice a second.
     let is_replaced = wait_until(async || Ok(leader(bench).await.is_ok_and(|new| new != old))).await?;
+    let right = (is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2);
+    if right.is_none() {
+        return quiz.answer(None).await;
+    }
+    // The result would replace the logs on the shop's page, so the page gets it last.
+    let effect = quiz.explain(right).await?;
     if has_page {
         bench.pager.pause(BEFORE_RECONNECTING).await?;
         bench.reconnect().await?;
@@ -48,22 +60,24 @@ pub(crate) async fn leader_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
     } else {
         reconnect_with_tables(bench, old).await?;
     }
-    Ok((is_replaced && all_served && bench.audit(&plan).await?.sold == 6).then_some(2))
+    quiz.show(Part::Result(right)).await?;
+    Ok(effect)
 }
 
 /// Prints how far the log of each member is, before and after the old leader is reconnected.
 async fn reconnect_with_tables(bench: &Bench, old: u64) -> anyhow::Result<()> {
-    bench.pager.let_read().await?;
+    bench.pager.pause(MORE).await?;
+    bench.tell(LOGS_DIFFER).await?;
     let before = statuses(bench).await?;
     bench.table(&logs(bench, &before, Some(old))).await?;
-    bench.pager.pause(LOGS_DIFFER).await?;
+    bench.pager.pause(TO_RECONNECT).await?;
     bench.reconnect().await?;
     let committed = |status: &Value| status["committed_index"].as_u64();
     let goal = before.iter().filter_map(committed).max();
     let agree =
         wait_until(async || Ok(statuses(bench).await?.iter().all(|it| committed(it) >= goal))).await?;
     bench.table(&logs(bench, &statuses(bench).await?, None)).await?;
-    bench.pager.pause(if agree { LOGS_AGREE } else { MORE }).await
+    if agree { bench.tell(LOGS_AGREE).await } else { Ok(()) }
 }
 
 /// Returns the status of each member that answers.

@@ -1,10 +1,13 @@
 //! The question of a lab, the learner's guess, and the explanation of the right answer.
+//!
+//! A lab answers its [`Quiz`] right after the first result that decides it. Other results come later.
 
 use console::style;
 use exercises::Lang;
 
 use crate::bench::Bench;
 use crate::page::Page;
+use crate::projector::{Findings, Part};
 use crate::terminal::paragraph;
 use crate::{RightGuess, options, words};
 
@@ -12,9 +15,63 @@ use crate::{RightGuess, options, words};
 pub(crate) const LAST_ROWS: usize = 5;
 
 /// Whether an experiment has shown what its page describes. A race does not happen every time.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Seen,
     NotSeen,
+}
+
+/// A question that the learner has seen, and whose answer is pending.
+pub(crate) struct Quiz<'a> {
+    pub(crate) bench: &'a Bench,
+    pub(crate) title: String,
+    pub(crate) page: Page,
+    pub(crate) guess: Option<usize>,
+}
+
+impl Quiz<'_> {
+    /// Gives the right answer, on the shop's page and in the terminal.
+    pub(crate) async fn answer(&self, right: RightGuess) -> anyhow::Result<Effect> {
+        self.show(Part::Result(right)).await?;
+        self.explain(right).await
+    }
+
+    /// Answers a second question. Prints its table, which replaces the first one on the shop's page.
+    pub(crate) async fn answer_with(
+        &self,
+        rows: &[Vec<String>],
+        right: RightGuess,
+    ) -> anyhow::Result<Effect> {
+        let findings = Findings { table: rows.to_vec().into(), ..Findings::default() };
+        self.bench.show(&findings, &self.title, &self.page, Part::Result(right)).await?;
+        self.bench.table(rows).await?;
+        self.explain(right).await
+    }
+
+    /// Shows a part of the lab on the shop's page.
+    pub(crate) async fn show(&self, part: Part) -> anyhow::Result<()> {
+        Ok(self.bench.show(&self.bench.findings, &self.title, &self.page, part).await?)
+    }
+
+    /// Asks until the answer names a guess, or is empty. Does not ask if there already is a guess.
+    pub(crate) async fn ask(&mut self) -> anyhow::Result<()> {
+        while self.guess.is_none() {
+            let answer = self.bench.pager.ask(&prompt(&self.page, self.bench.lang)).await?;
+            if answer.is_empty() {
+                break;
+            }
+            self.guess = options::chosen(&answer, &self.page.guesses);
+        }
+        Ok(())
+    }
+
+    /// Prints the right answer and its explanation.
+    pub(crate) async fn explain(&self, right: RightGuess) -> anyhow::Result<Effect> {
+        let verdict = verdict(&self.page, self.guess, right, self.bench.lang);
+        self.bench.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
+        self.bench.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
+        Ok(if right.is_some() { Effect::Seen } else { Effect::NotSeen })
+    }
 }
 
 pub(crate) fn question(page: &Page) -> String {
@@ -23,38 +80,6 @@ pub(crate) fn question(page: &Page) -> String {
 
 pub(crate) fn prompt(page: &Page, lang: Lang) -> String {
     format!("{} (A-{})", words::YOUR_GUESS[lang as usize], options::letter(page.guesses.len()))
-}
-
-/// Prints a further question below the results so far, and asks for a guess.
-pub(crate) async fn ask_below(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
-    bench.pager.print_above(question(page).trim_end(), 2).await?;
-    if bench.pager.is_interactive {
-        bench.pager.note("");
-    }
-    ask(bench, page).await
-}
-
-/// Asks until the answer names a guess, or is empty.
-pub(crate) async fn ask(bench: &Bench, page: &Page) -> anyhow::Result<Option<usize>> {
-    loop {
-        let answer = bench.pager.ask(&prompt(page, bench.lang)).await?;
-        let guess = options::chosen(&answer, &page.guesses);
-        if guess.is_some() || answer.is_empty() {
-            return Ok(guess);
-        }
-    }
-}
-
-/// Prints the right answer and its explanation.
-pub(crate) async fn explain(
-    bench: &Bench,
-    page: &Page,
-    guess: Option<usize>,
-    right: RightGuess,
-) -> anyhow::Result<()> {
-    let verdict = style(paragraph(&verdict(page, guess, right, bench.lang))).bold();
-    bench.pager.print(&verdict.to_string()).await?;
-    bench.pager.print_above(&paragraph(&page.why), LAST_ROWS).await
 }
 
 /// Says which answer is right, and whether the learner has chosen it.

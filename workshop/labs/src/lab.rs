@@ -7,13 +7,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::bench::Bench;
-use crate::guess::{Effect, ask, explain};
+use crate::guess::{Effect, Quiz};
 use crate::page::Page;
 use crate::pager::Stopped;
 use crate::projector::Part;
 use crate::{
-    LabArgs, RightGuess, StartShop, cluster, distance, failover, isolation, locks, money, paused, race,
-    slow_work, words,
+    LabArgs, StartShop, cluster, distance, failover, isolation, locks, money, paused, race, slow_work, words,
 };
 
 pub(crate) fn title(number: usize, page: &Page, lang: Lang) -> String {
@@ -28,8 +27,8 @@ pub(crate) async fn run(
     start_shop: StartShop,
     stop: &CancellationToken,
 ) -> anyhow::Result<Effect> {
-    let (lang, page) = (args.lang, Page::read(number, args.lang));
-    let (title, shows_log) = (title(number, &page, lang), number == 4);
+    let lang = args.lang;
+    let shows_log = number == 4;
     let bench = Bench::open(args, number == 10, start_shop).await?;
     let tasks = TaskTracker::new();
     let lab = async {
@@ -40,18 +39,17 @@ pub(crate) async fn run(
             let invitation = bench.say(if shows_log { words::WATCH_LOG } else { words::WATCH });
             bench.pager.note(&format!("{invitation}\n  {}", bench.link().await));
         }
-        bench.show(&title, &page, Part::Question).await?;
-        let guess = if guess.is_none() { ask(&bench, &page).await? } else { guess };
-        bench.show(&title, &page, Part::Experiment { shows_log }).await?;
-        let right = play(number, &bench, &page, args, &tasks).await?;
-        bench.show(&title, &page, Part::Result(right)).await?;
-        explain(&bench, &page, guess, right).await?;
-        let effect = match (right, number) {
-            (None, _) => Effect::NotSeen,
-            (_, 3) => distance::far_nodes(&bench).await?,
-            (_, 4) => failover::redis_or_raft(&bench).await?,
-            (_, 7) => slow_work::lock_saves_calls(&bench).await?,
-            _ => Effect::Seen,
+        let page = Page::read(number, lang);
+        let mut quiz = Quiz { bench: &bench, title: title(number, &page, lang), page, guess };
+        quiz.show(Part::Question).await?;
+        quiz.ask().await?;
+        quiz.show(Part::Experiment { shows_log }).await?;
+        let effect = match (play(number, &quiz, args, &tasks).await?, number) {
+            (Effect::Seen, 3) => distance::far_nodes(&bench).await?,
+            (Effect::Seen, 4) => failover::redis_or_raft(&bench).await?,
+            (Effect::Seen, 7) => slow_work::lock_saves_calls(&bench).await?,
+            (Effect::Seen, 9) => locks::one_for_everything(&bench).await?,
+            (effect, _) => effect,
         };
         outln!();
         anyhow::Ok(effect)
@@ -65,28 +63,25 @@ pub(crate) async fn run(
     effect.ok_or_else(|| anyhow!(Stopped(lang)))?
 }
 
-/// Runs the experiment, and prints its result. Work that must clean up after Ctrl-C runs in `tasks`.
-async fn play(
-    number: usize,
-    bench: &Bench,
-    page: &Page,
-    args: &LabArgs,
-    tasks: &TaskTracker,
-) -> anyhow::Result<RightGuess> {
+/// Runs the experiment, and answers the guess. Work that must clean up after Ctrl-C runs in `tasks`.
+///
+/// A lab that prints more after its answer gets the quiz, and answers it itself.
+async fn play(number: usize, quiz: &Quiz<'_>, args: &LabArgs, tasks: &TaskTracker) -> anyhow::Result<Effect> {
+    let bench = quiz.bench;
     match number {
-        1 => race::no_lock(bench).await,
-        2 => race::mutex(bench).await,
-        3 => race::shared_lock(bench).await,
-        4 => cluster::leader_lost(bench).await,
-        5 => paused::lock_expired(bench, page).await,
-        6 => money::reply_lost(bench).await,
-        7 => cluster::no_lock_needed(bench).await,
-        8 => race::released_early(bench).await,
-        9 => locks::opposite_order(bench).await,
-        10 => money::crash(bench).await,
-        11 => locks::holder_killed(bench).await,
-        12 => money::double_click(bench).await,
-        13 => isolation::transactions(bench, &args.database, tasks).await,
+        1 => race::no_lock(bench, quiz).await,
+        2 => quiz.answer(race::mutex(bench).await?).await,
+        3 => quiz.answer(race::shared_lock(bench).await?).await,
+        4 => cluster::leader_lost(bench, quiz).await,
+        5 => paused::lock_expired(bench, quiz).await,
+        6 => quiz.answer(money::reply_lost(bench).await?).await,
+        7 => quiz.answer(cluster::no_lock_needed(bench).await?).await,
+        8 => quiz.answer(race::released_early(bench).await?).await,
+        9 => quiz.answer(locks::opposite_order(bench).await?).await,
+        10 => quiz.answer(money::crash(bench).await?).await,
+        11 => locks::holder_killed(bench, quiz).await,
+        12 => quiz.answer(money::double_click(bench).await?).await,
+        13 => isolation::transactions(bench, quiz, args, tasks).await,
         _ => bail!("lab {number} has a page and no experiment"),
     }
 }

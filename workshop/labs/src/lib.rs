@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `workshop` | the guide |
 //! | `lab` | the course of one lab |
+//! | `guess` | takes the guess, and answers it |
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
@@ -112,6 +113,10 @@ pub struct LabArgs {
     #[arg(long, env = "LAB_COMMANDS", value_parser = FalseyValueParser::new())]
     commands: bool,
 
+    /// In lab 13, also print the results that only its page has
+    #[arg(long, env = "LAB_DETAILS", value_parser = FalseyValueParser::new())]
+    details: bool,
+
     /// In the workshop, a learner works alone and reads one screen at a time.
     #[arg(skip)]
     is_in_workshop: bool,
@@ -123,7 +128,7 @@ impl LabArgs {
     }
 
     fn is_interactive(&self) -> bool {
-        !self.no_pause && stdin().is_terminal()
+        !self.no_pause && stdin().is_terminal() && kit_output::stdout().is_terminal()
     }
 }
 

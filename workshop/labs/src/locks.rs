@@ -12,7 +12,9 @@ use tokio::process::Command;
 
 use crate::RightGuess;
 use crate::bench::{Bench, fault};
-use crate::terminal::{paragraph, time};
+use crate::guess::{Effect, Quiz};
+use crate::second_half::{heading, not_seen};
+use crate::terminal::time;
 use crate::words::*;
 
 /// How long a cart of lab 9 waits for its second seat.
@@ -22,42 +24,49 @@ const TTL: Duration = Duration::from_secs(10);
 /// Events of lab 9, each with one buyer.
 const EVENTS: u32 = 4;
 
-/// Lab 9: locks in opposite order block each other. One lock for everything makes all buyers wait.
+/// Lab 9: locks in opposite order block each other.
 pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> {
     let (ana, ben) = (client(bench, "Ana", TTL).await?, client(bench, "Ben", TTL).await?);
     let run = RunId::fresh();
     let [a, b] = ["a", "b"].map(|seat| format!("seat/{run}/{seat}"));
     let (only_a, only_b) = ([a.clone()], [b.clone()]);
 
-    let begun = Instant::now();
     let first = tokio::try_join!(ana.acquire(&only_a, WAIT), ben.acquire(&only_b, WAIT))?;
     let second = tokio::join!(ana.acquire(&only_b, WAIT), ben.acquire(&only_a, WAIT));
-    let one_by_one = (finished([second.0.map(drop), second.1.map(drop)])?, begun.elapsed());
+    let one_by_one = finished([second.0.map(drop), second.1.map(drop)])?;
     tokio::try_join!(first.0.release(), first.1.release())?;
 
-    let begun = Instant::now();
     let cart =
         async |client: &LockClient, seats: [String; 2]| client.acquire(&seats, WAIT).await?.release().await;
     let both = tokio::join!(cart(&ana, [a.clone(), b.clone()]), cart(&ben, [b, a]));
-    let together = (finished(both.into())?, begun.elapsed());
+    let together = finished(both.into())?;
 
-    let each = sell_all(bench, Strategy::Raft).await?;
-    let all = sell_all(bench, Strategy::RaftGlobal).await?;
-    let row = |name, (finished, took): (usize, Duration), of: u32| {
-        vec![bench.say(name), time(took), bench.of(finished, of)]
-    };
-    bench
-        .table(&[
-            vec![String::new(), bench.say(TIME), bench.say(FINISHED)],
-            row(ONE_BY_ONE, one_by_one, 2),
-            row(TOGETHER, together, 2),
-            row(LOCK_EACH, each, EVENTS),
-            row(LOCK_ALL, all, EVENTS),
-        ])
-        .await?;
-    bench.pager.print(&paragraph(&bench.say(FOUR_EVENTS))).await?;
-    let counts = (one_by_one.0, together.0, each.0, all.0);
-    Ok((counts == (0, 2, EVENTS as usize, EVENTS as usize) && all.1 > each.1).then_some(3))
+    let rows = [
+        vec![String::new(), bench.say(FINISHED)],
+        vec![bench.say(ONE_BY_ONE), bench.of(one_by_one, 2)],
+        vec![bench.say(TOGETHER), bench.of(together, 2)],
+    ];
+    bench.table(&rows).await?;
+    Ok((one_by_one == 0 && together == 2).then_some(3))
+}
+
+/// The second half of lab 9: one lock for everything makes all buyers wait.
+pub(crate) async fn one_for_everything(bench: &Bench) -> anyhow::Result<Effect> {
+    heading(bench, ONE_LOCK).await?;
+    bench.tell(FOUR_EVENTS).await?;
+    let (sold_each, took_each) = sell_all(bench, Strategy::Raft).await?;
+    let (sold_all, took_all) = sell_all(bench, Strategy::RaftGlobal).await?;
+    let rows = [
+        vec![String::new(), bench.say(FINISHED), bench.say(TIME)],
+        vec![bench.say(LOCK_EACH), bench.of(sold_each, EVENTS), time(took_each)],
+        vec![bench.say(LOCK_ALL), bench.of(sold_all, EVENTS), time(took_all)],
+    ];
+    bench.table(&rows).await?;
+    if [sold_each, sold_all] != [EVENTS as usize; 2] || took_all <= took_each {
+        return not_seen(bench).await;
+    }
+    bench.conclude(&bench.say(LOCK_LITTLE)).await?;
+    Ok(Effect::Seen)
 }
 
 /// Counts the carts that got their locks in time.
@@ -85,7 +94,7 @@ async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, D
 }
 
 /// Lab 11: a program is killed while it has the lock. The next one waits until the session of the first has expired.
-pub(crate) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn holder_killed(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let (short, long, in_go) =
         tokio::join!(next_waits(bench, 2), next_waits(bench, 5), next_waits_in_go(bench));
     let (short, long) = (short?, long?);
@@ -93,13 +102,14 @@ pub(crate) async fn holder_killed(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), bench.say(NEXT_WAITS)], session(2, short), session(5, long)];
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));
     bench.table(&rows).await?;
+    let effect = quiz.answer((short > Duration::from_secs(1) && long > short).then_some(2)).await?;
     // A container would not find the Go that the learner installs.
     if let Err(reason) = in_go
         && !exercises::plan::is_in_compose()
     {
-        bench.pager.print(&paragraph(&reason.to_string())).await?;
+        bench.conclude(&reason.to_string()).await?;
     }
-    Ok((short > Duration::from_secs(1) && long > short).then_some(2))
+    Ok(effect)
 }
 
 /// Returns how long a lock stays with a client that has stopped, as a killed program does.

@@ -1,6 +1,6 @@
 //! [`Pager`]: prints the results of a lab as they come, and waits for the Enter key between them.
 //!
-//! In the workshop, it also waits before new text would push unread text off the screen.
+//! It also waits before new text would push unread text off the screen. A pipe gets all without a wait.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -66,18 +66,11 @@ impl Pager {
         Ok(())
     }
 
-    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the workshop.
+    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the
+    /// workshop.
     pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
         self.make_room(height(&self.prompt(prompt))).await?;
         self.wait(prompt).await
-    }
-
-    /// Like [`Pager::pause`], but an Enter that was pressed during the experiment does not count.
-    pub(crate) async fn pause_after_wait(&self, prompt: Word) -> anyhow::Result<()> {
-        if self.is_interactive {
-            keyboard::forget_enter().await;
-        }
-        self.pause(prompt).await
     }
 
     /// Like [`Pager::pause`], but returns the learner's answer. It is empty if no person runs the lab.
@@ -85,20 +78,16 @@ impl Pager {
         self.read_line(&format!("{prompt}{}", if self.is_in_workshop { " >" } else { "" })).await
     }
 
-    /// In the workshop, waits until the learner has read what is on the screen.
-    pub(crate) async fn let_read(&self) -> anyhow::Result<()> {
-        if self.is_in_workshop && self.unread.load(Relaxed) > 0 {
-            keyboard::forget_enter().await;
-            self.wait(words::MORE).await?;
-        }
-        Ok(())
-    }
-
     async fn make_room(&self, rows: usize) -> anyhow::Result<()> {
-        if self.unread.load(Relaxed) + rows > layout::rows() { self.let_read().await } else { Ok(()) }
+        let unread = self.unread.load(Relaxed);
+        if unread > 0 && unread + rows > layout::rows() { self.wait(words::MORE).await } else { Ok(()) }
     }
 
+    /// An Enter that was pressed during the experiment does not count.
     async fn wait(&self, prompt: Word) -> anyhow::Result<()> {
+        if self.is_interactive {
+            keyboard::forget_enter().await;
+        }
         self.read_line(&self.prompt(prompt)).await.map(drop)
     }
 

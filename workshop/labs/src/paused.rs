@@ -11,9 +11,10 @@ use ticketing_types::Strategy;
 use ticketing_types::stepping::Step;
 
 use crate::bench::{Bench, REST, buy_to_the_end};
+use crate::guess::{Effect, Quiz};
 use crate::page::Page;
 use crate::words::*;
-use crate::{RightGuess, projector, terminal};
+use crate::{projector, terminal};
 
 const ANA: usize = 0;
 const BEN: usize = 1;
@@ -29,6 +30,9 @@ const SALES: [(Word, Strategy, usize); 4] = [
     (ANA_FIRST_CHECKED, Strategy::Raft, ANA),
 ];
 
+/// How many of the [`SALES`] have no check. They come first, and answer the question.
+const UNCHECKED: usize = 2;
+
 /// The steps of one sale in their order: the buyer, and what the shop has reported, if anything.
 type Steps = Vec<(usize, Option<Step>)>;
 
@@ -40,7 +44,7 @@ fn script(first: usize) -> [(usize, &'static str); 6] {
     [(ANA, "lock"), (ANA, "read"), (BEN, "lock"), (BEN, "read"), (first, "write"), (1 - first, "write")]
 }
 
-pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<RightGuess> {
+pub(crate) async fn lock_expired(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let plans = try_join_all(SALES.map(|(_, strategy, _)| bench.sale(strategy, 1))).await?;
     let mut pairs = SALES.map(|_| Pair::default());
     let steps = play(bench, &plans, &mut pairs).await?;
@@ -59,18 +63,38 @@ pub(crate) async fn lock_expired(bench: &Bench, page: &Page) -> anyhow::Result<R
         scenes.extend(scene.map(|scene| json!({ "title": bench.say(name), "scene": scene })));
     }
     bench.findings.scenes.get_or_init(|| scenes);
-    bench.pager.print(&terminal::paragraph(&bench.say(TWO_CHECKS))).await?;
-    bench.table(&rows).await?;
+    bench.findings.table.get_or_init(|| rows.clone());
+
+    let unchecked: Vec<_> = rows[..=UNCHECKED].iter().map(|row| row[..3].to_vec()).collect();
+    bench.table(&unchecked).await?;
+    let is_seen = results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)];
+    let effect = quiz.answer(is_seen.then_some(3)).await?;
+
+    rows.drain(1..=UNCHECKED);
+    show_checked(bench, &rows, &steps[UNCHECKED..]).await?;
+    bench.pager.pause(TO_SQL).await?;
+    // The last sale has the check.
+    bench
+        .pager
+        .print(&statement(sql[SALES.len() - 1].as_deref(), &quiz.page, |word| bench.say(word)))
+        .await?;
+    bench.conclude(&bench.say(SQL_ADVICE)).await?;
+    Ok(effect)
+}
+
+/// Prints the results of the two sales with the check, and then the steps of each.
+async fn show_checked(bench: &Bench, rows: &[Vec<String>], steps: &[Steps]) -> anyhow::Result<()> {
+    bench.pager.pause(TO_CHECKS).await?;
+    bench.tell(TWO_CHECKS).await?;
+    bench.table(rows).await?;
     let say = |word| bench.say(word);
-    for ((name, ..), steps) in SALES.into_iter().zip(&steps).filter(|(sale, _)| sale.1 == Strategy::Raft) {
-        bench.pager.let_read().await?;
-        let table = terminal::indent(layout::steps(&timeline(steps, say)));
+    for (at, prompt) in [TO_STEPS, TO_OTHER_STEPS].into_iter().enumerate() {
+        bench.pager.pause(prompt).await?;
+        let (name, ..) = SALES[UNCHECKED + at];
+        let table = terminal::indent(layout::steps(&timeline(&steps[at], say)));
         bench.pager.print(&format!("{} ({}):\n{table}", say(STEPS), say(name))).await?;
     }
-    // The last sale has the check.
-    bench.pager.let_read().await?;
-    bench.pager.print(&statement(sql[SALES.len() - 1].as_deref(), page, say)).await?;
-    Ok((results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)]).then_some(3))
+    Ok(())
 }
 
 /// Makes each step in all sales at the same time, so that the learner waits for one expiry only.
@@ -150,7 +174,7 @@ fn timeline(steps: &Steps, say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns the statement to copy, whether the shop has run its checks, and what a program must do with its result.
+/// Returns the statement to copy, and whether the shop has run its checks.
 ///
 /// The shop's own statement writes the number that it has read. That is safe only because each of its writers raises the version.
 fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Word) -> String) -> String {
@@ -159,8 +183,7 @@ fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Word) -> String) 
     let sql = page.sql.split_whitespace().collect::<Vec<_>>().join(" ");
     let sql = sql.replace(" set ", "\n  set ").replace(", ", ",\n      ").replace(" where ", "\n  where ");
     let sql = sql.replace(" and ", "\n    and ").replace("between 1\n    and", "between 1 and");
-    let [origin, advice] = [origin, SQL_ADVICE].map(|word| terminal::paragraph(&say(word)));
-    format!("{origin}\n\n  {sql}\n\n{advice}")
+    format!("{}\n\n  {sql}", terminal::paragraph(&say(origin)))
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ pub(crate) enum Part {
 /// What the page shows of an experiment that has ended.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// The first table that the lab printed.
+    /// The first table that the lab printed, unless it has chosen a larger one.
     pub(crate) table: OnceLock<Vec<Vec<String>>>,
     /// The sales that ran step by step, each with its title.
     pub(crate) scenes: OnceLock<Vec<Value>>,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use buyers::Plan;
 use buyers::stats::median;
-use exercises::{Lang, layout, tr};
+use exercises::{layout, tr};
 use futures::future::join_all;
 use service_kit::{CallError, Peer, http_client};
 use ticketing_types::inventory::{HoldView, PlaceHold};
@@ -13,19 +13,22 @@ use ticketing_types::{CallContext, Strategy};
 
 use crate::RightGuess;
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES};
+use crate::guess::{Effect, Quiz};
 use crate::orders;
 use crate::terminal::{paragraph, time};
 use crate::words::*;
 
-/// The buyers of lab 3 who come one after the other, in each of its two sales.
+/// The buyers of lab 3 who come one after the other.
 const SINGLE_BUYERS: u32 = 9;
 
 /// Lab 1: without a lock, several buyers get the same seat.
-pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
+pub(crate) async fn no_lock(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let sold = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?;
+    let effect = quiz.answer(sold.map(guess_for_sold)).await?;
 
-    bench.pager.let_read().await?;
-    let (mut introduction, mut orders) = (bench.say(ALL_ORDERS), orders::all(bench.lang));
+    bench.pager.pause(MORE).await?;
+    let mut introduction = bench.say(ALL_ORDERS);
+    let mut orders = orders::all(bench.lang);
     if layout::width() < layout::TEXT_WIDTH {
         introduction += " A = Ana, B = Ben.";
         for step in orders.iter_mut().flat_map(|(steps, _)| steps) {
@@ -38,8 +41,8 @@ pub(crate) async fn no_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
     let mut rows = vec![[vec![String::new(); 4], vec![bench.say(TICKETS)]].concat()];
     rows.extend(orders.into_iter().map(|(steps, sold)| [steps, vec![sold.to_string()]].concat()));
     bench.table(&rows).await?;
-    bench.pager.print(&format!("{} {}", bench.of(twice, count), bench.say(SELL_TWICE))).await?;
-    Ok(sold.map(guess_for_sold))
+    bench.conclude(&format!("{} {}", bench.of(twice, count), bench.say(SELL_TWICE))).await?;
+    Ok(effect)
 }
 
 /// Lab 2: a mutex protects one instance, not two.
@@ -83,56 +86,33 @@ async fn reserve(bench: &Bench, instances: usize) -> anyhow::Result<usize> {
 
 /// Lab 3: a lock that all instances share, and its price.
 pub(crate) async fn shared_lock(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let rounds = [(NO_LOCK, Strategy::None), (MUTEX, Strategy::Process), (LOCK, Strategy::Raft)];
-    let seen = compare(bench, &rounds).await?.is_some();
-
-    let compared = [rounds[0], rounds[2]];
-    let mut sales = Vec::new();
-    for (_, strategy) in compared {
-        let plan = bench.sale(strategy, SINGLE_BUYERS).await?;
-        sales.push((Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan }, Times::default()));
-    }
-    // The sales alternate, so that a busy moment of the computer slows both.
-    for buyer in 0..SINGLE_BUYERS {
-        for (plan, times) in &mut sales {
-            let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;
-            times.purchases.push(took);
-            times.waits_ms.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms));
-        }
-    }
-    let mut rows = vec![vec![String::new(), bench.say(PURCHASE_MS), bench.say(LOCK_MS)]];
-    for ((name, _), (_, times)) in compared.into_iter().zip(&sales) {
-        rows.push(vec![bench.say(name), times.range(bench.lang), time(times.wait())]);
-    }
-    bench.table(&rows).await?;
-    bench.pager.print(&paragraph(&bench.say(SINGLE_TIMES))).await?;
-    let (_, with_lock) = &sales[1];
-    Ok(seen.then_some(match with_lock.wait().as_micros() {
+    bench.tell(CROWD).await?;
+    let seen = compare(bench, &[(NO_LOCK, Strategy::None), (LOCK, Strategy::Raft)]).await?.is_some();
+    let wait = median_wait(bench).await?;
+    let took = time(wait);
+    let result = tr!(
+        bench.lang,
+        "In another sale, buyers came one at a time. A typical one waited {took} for the lock.",
+        "En otra venta, los compradores llegaron de uno en uno. Uno típico esperó el bloqueo {took}."
+    );
+    bench.pager.print(&paragraph(&result)).await?;
+    Ok(seen.then_some(match wait.as_micros() {
         ..100 => 1,
         100..=1_000_000 => 2,
         _ => 3,
     }))
 }
 
-/// What the single buyers of one sale of lab 3 have measured.
-#[derive(Default)]
-struct Times {
-    purchases: Vec<Duration>,
-    waits_ms: Vec<f64>,
-}
-
-impl Times {
-    /// Returns the fastest and the slowest purchase. A single figure would hide the noise.
-    fn range(&self, lang: Lang) -> String {
-        let [fastest, slowest] = [self.purchases.iter().min(), self.purchases.iter().max()]
-            .map(|took| time(took.copied().unwrap_or_default()));
-        tr!(lang, "{fastest} to {slowest}", "{fastest} a {slowest}")
+/// Returns how long a buyer waits for a lock that no other buyer wants.
+async fn median_wait(bench: &Bench) -> anyhow::Result<Duration> {
+    let plan = bench.sale(Strategy::Raft, SINGLE_BUYERS).await?;
+    let plan = Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan };
+    let mut waits_ms = Vec::new();
+    for buyer in 0..SINGLE_BUYERS {
+        let (answer, _) = bench.buy(&plan.burst_order(buyer)).await;
+        waits_ms.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms));
     }
-
-    /// Returns the median wait for the lock.
-    fn wait(&self) -> Duration {
-        Duration::from_secs_f64(median(self.waits_ms.iter().copied()) / 1000.0)
-    }
+    Ok(Duration::from_secs_f64(median(waits_ms.iter().copied()) / 1000.0))
 }
 
 /// Lab 8: a lock that is released before the write protects nothing.

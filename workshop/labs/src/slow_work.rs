@@ -3,16 +3,13 @@
 //! The work is a delay at a fault point of inventory, and inventory counts each time that it runs. The delay travels in a
 //! header of the lab's purchases, so other buyers of the shop are not delayed.
 
-use std::time::{Duration, Instant};
-
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::bench::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
 use crate::guess::Effect;
-use crate::second_half::{conclude, heading, tell};
-use crate::terminal::time;
+use crate::second_half;
 use crate::words::{SOLD, UNKNOWN, Word, words};
 
 const POINT: &str = "inventory.critical-section";
@@ -29,26 +26,36 @@ const SALES: [(Word, Strategy, u32); 3] = [
 
 words! {
     TITLE: "Second half: when is a lock worth it?", "Segunda parte: ¿cuándo vale la pena un bloqueo?";
-    SITUATION: "Now each sale reads the stock, makes a paid call of 50 ms to another company, and then writes. 20 buyers want 20 seats. With a lock, they take turns. Without one, a buyer starts again if the stock has changed since the read. How many calls does the shop pay for?",
-        "Ahora cada venta lee los asientos libres, paga por una llamada de 50 ms a otra empresa y después escribe. 20 compradores quieren 20 asientos. Con bloqueo, se turnan. Sin él, un comprador empieza de nuevo si los asientos cambiaron desde su lectura. ¿Cuántas llamadas paga la tienda?";
     CALLS: "paid calls", "llamadas";
-    WHOLE_SALE: "whole sale", "toda la venta";
     WITH_LOCK: "lock, all at once", "con bloqueo, todos a la vez";
     WITH_RETRY: "no lock, all at once", "sin bloqueo, todos a la vez";
     ONE_BY_ONE: "no lock, one by one", "sin bloqueo, uno por uno";
-    WHY: "Without the lock, many buyers make the call, only one can write, and the others pause and call again: at most 20 + 19 + … + 1 = 210 calls. If buyers come one by one, the lock saves nothing.",
-        "Sin bloqueo, muchos hacen la llamada, solo uno puede escribir y los demás esperan y llaman otra vez: como máximo 20 + 19 + … + 1 = 210 llamadas. Si llegan uno por uno, el bloqueo no ahorra nada.";
-    WHY_TIME: "Each row takes at least 20 × 50 ms = 1 s, because the calls that lead to a ticket cannot overlap. The rest is noise, and the shop's own work, which adds up if buyers come one by one.",
-        "Cada fila tarda al menos 20 × 50 ms = 1 s, porque las llamadas que dan un boleto no pueden solaparse. El resto es ruido, y el trabajo de la tienda, que se suma si llegan uno por uno.";
-    SEAT_FIRST: "If the write does not need the call's answer, take the seat first, with Ana's `update` and a key for retries. Then call, and return the seat if that fails.",
-        "Si la escritura no necesita la respuesta, toma primero el asiento, con el `update` de Ana y una clave para los reintentos. Llama después, y devuélvelo si la llamada falla.";
+    TO_ADVICE: "Press Enter for the advice for your own service.",
+        "Pulsa Enter para ver el consejo para tu servicio.";
+    ALWAYS: "In your own service:\n\
+         1. Always change the stored value with a condition, as Ana's `update` does. Add constraints, \
+         which are rules that the database enforces. Give each request a key, so that you can recognize \
+         its retry. Most shops need no more.",
+        "En tu servicio:\n\
+         1. Cambia siempre el valor guardado con una condición, como el `update` de Ana. Añade \
+         restricciones, que son reglas que impone la base de datos. Da una clave a cada petición, para \
+         reconocer su reintento. Suele bastar.";
+    ROW_LOCK: "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
+         until your transaction ends (lab 13).",
+        "2. Si debes leer antes, lee con `for update`. Este bloqueo de fila hace esperar al siguiente \
+         comprador hasta que termina tu transacción (laboratorio 13).";
+    DISTRIBUTED_LOCK: "3. Add a distributed lock, such as that of the lock cluster, only if the work is \
+         too long for a transaction, or your programs share no database. Such a lock can expire, so check \
+         each write, too (lab 5).",
+        "3. Añade un bloqueo distribuido, como el del clúster, solo si el trabajo es demasiado largo para \
+         una transacción, o tus programas no comparten base de datos. Ese bloqueo puede caducar, así que \
+         controla también cada escritura (laboratorio 5).";
 }
 
 struct Sale {
     sold: i64,
     /// `None` if an instance has not reported its count.
     calls: Option<u64>,
-    took: Duration,
 }
 
 impl Sale {
@@ -61,10 +68,10 @@ impl Sale {
 }
 
 pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
-    heading(bench, TITLE).await?;
-    tell(bench, SITUATION).await?;
-    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS), bench.say(WHOLE_SALE)]];
-    let mut effect = Effect::Seen;
+    let quiz = second_half::ask(bench, 7, TITLE).await?;
+    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS)]];
+    let mut is_seen = true;
+    let mut right = None;
     for (name, strategy, at_once) in SALES {
         let repeats_calls = !strategy.takes_lock() && at_once > 1;
         let mut sale = sell(bench, strategy, at_once).await?;
@@ -74,26 +81,42 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
                 sale = sell(bench, strategy, at_once).await?;
             }
         }
-        if !sale.shows(repeats_calls) {
-            effect = Effect::NotSeen;
+        is_seen &= sale.shows(repeats_calls);
+        if repeats_calls {
+            right = sale.calls.map(guess_for_calls);
         }
         let calls = sale.calls.map_or(bench.say(UNKNOWN), |calls| calls.to_string());
-        rows.push(vec![bench.say(name), sale.sold.to_string(), calls, time(sale.took)]);
+        rows.push(vec![bench.say(name), sale.sold.to_string(), calls]);
     }
-    bench.pager.let_read().await?;
-    bench.table(&rows).await?;
-    conclude(bench, effect, &[WHY, WHY_TIME, SEAT_FIRST]).await
+    let effect = quiz.answer_with(&rows, right.filter(|_| is_seen)).await?;
+    if effect == Effect::Seen {
+        // In both plans, this is the last lab that compares protections.
+        bench.pager.pause(TO_ADVICE).await?;
+        bench.tell(ALWAYS).await?;
+        bench.tell(ROW_LOCK).await?;
+        bench.conclude(&bench.say(DISTRIBUTED_LOCK)).await?;
+    }
+    Ok(effect)
+}
+
+/// The guesses: exactly 20 calls, 21 to 40, or more.
+fn guess_for_calls(calls: u64) -> usize {
+    match calls {
+        ..=20 => 1,
+        21..=40 => 2,
+        _ => 3,
+    }
 }
 
 async fn sell(bench: &Bench, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
     let mut plan = bench.sale(strategy, BUYERS).await?;
-    (plan.charge_strategy, plan.fault) = (Some(SAME_CHARGE_STRATEGY), Some(fault(POINT, WORK)?));
-    let (before, began) = (bench.shop.faults().await?, Instant::now());
+    plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
+    plan.fault = Some(fault(POINT, WORK)?);
+    let before = bench.shop.faults().await?;
     let buy = async |buyer| drop(bench.buy_to_the_end(&plan.burst_order(buyer)).await);
     stream::iter(0..BUYERS).for_each_concurrent(at_once as usize, &buy).await;
-    let took = began.elapsed();
     let sold = bench.audit(&plan).await?.sold;
-    Ok(Sale { sold, calls: calls_between(&before, &bench.shop.faults().await?), took })
+    Ok(Sale { sold, calls: calls_between(&before, &bench.shop.faults().await?) })
 }
 
 /// Returns how often the work ran between two answers of `GET /v1/faults`.
@@ -121,7 +144,7 @@ mod tests {
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &[])), Some(20));
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &["inventory-2"])), None);
         assert_eq!(calls_between(&faults(7, &[]), &faults(3, &[])), None);
-        let unknown = Sale { sold: BUYERS.into(), calls: None, took: Duration::ZERO };
+        let unknown = Sale { sold: BUYERS.into(), calls: None };
         assert!(!unknown.shows(true) && !unknown.shows(false));
     }
 }

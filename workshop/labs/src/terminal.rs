@@ -24,3 +24,16 @@ pub(crate) fn time(time: Duration) -> String {
         _ => format!("{:.1} s", time.as_secs_f64()),
     }
 }
+
+/// Breaks a text into lines, and indents the rest of each item of a list.
+pub(crate) fn wrap(text: &str) -> String {
+    let wrap_line = |line: &str| {
+        let indent = match line.split_once(". ") {
+            Some((number, _)) if number.parse::<u8>().is_ok() => "   ",
+            _ if line.starts_with("- ") => "  ",
+            _ => return paragraph(line),
+        };
+        textwrap::fill(line, textwrap::Options::new(layout::width()).subsequent_indent(indent))
+    };
+    text.lines().map(wrap_line).collect::<Vec<_>>().join("\n")
+}

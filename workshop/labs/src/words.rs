@@ -48,13 +48,11 @@ words! {
     OVERSOLD: "oversold", "vendidos de más";
     TICKETS: "tickets", "boletos";
     SEATS_HELD: "seats reserved", "asientos reservados";
-    PURCHASE_MS: "one purchase", "una compra";
-    LOCK_MS: "median wait for the lock", "espera del bloqueo (mediana)";
     REFUSED_BY: "refused by", "lo rechaza";
     CHARGES: "charges", "cobros";
     BUYER: "buyer", "comprador";
     ANSWER: "answer", "respuesta";
-    FINISHED: "finished", "terminados";
+    FINISHED: "buyers served", "atendidos";
     TIME: "time", "tiempo";
     NEXT_WAITS: "the next one waits", "el siguiente espera";
     LOCK_NODE: "member", "miembro";
@@ -65,13 +63,13 @@ words! {
     CUT_OFF: "(isolated)", "(aislado)";
     LEADER: "(leader)", "(líder)";
     NO_LOCK: "without a lock", "sin bloqueo";
-    MUTEX: "with a mutex in each instance", "con un mutex en cada instancia";
     LOCK: "with a shared lock", "con un bloqueo compartido";
     EARLY: "lock released before the write", "bloqueo liberado antes de escribir";
     IN_TIME: "lock released after the write", "bloqueo liberado después de escribir";
     ONE_INSTANCE: "a mutex, one instance", "un mutex, una instancia";
     TWO_INSTANCES: "a mutex each, two instances", "un mutex en cada una, dos instancias";
-    ISOLATED: "is isolated", "queda aislado";
+    BEFORE_CUT: "the last one before the cut", "el último antes del corte";
+    AFTER_CUT: "the first one after the cut", "el primero tras el corte";
     BEN_FIRST: "no check, Ben writes first", "sin control, Ben escribe antes";
     ANA_FIRST: "no check, Ana writes first", "sin control, Ana escribe antes";
     BEN_FIRST_CHECKED: "checked, Ben writes first", "con control, Ben escribe antes";
@@ -97,7 +95,6 @@ words! {
     NO_ANSWER: "no answer", "sin respuesta";
     READS: "reads", "lee";
     WRITES: "writes", "escribe";
-    NODE: "member", "el miembro";
     NOTHING: "nothing", "nada";
     TOKEN: "the token", "el token";
     VERSION: "the version", "la versión";
@@ -112,29 +109,58 @@ words! {
     NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
     // sentences of single labs
     STEPS: "The steps that the shop reported", "Los pasos según la tienda";
-    TWO_CHECKS: "A checked write compares two numbers with those in the event's row. The token comes with the lock, and is higher for each new holder. The version counts the changes of the row.",
-        "Una escritura con control compara dos números con los de la fila del evento. El token viene con el bloqueo, y es mayor para cada nuevo titular. La versión cuenta los cambios de la fila.";
+    TO_CHECKS: "Press Enter to add these two checks.", "Pulsa Enter para añadir estos dos controles.";
+    TWO_CHECKS: "Now the database checks each write: it compares the token and the version with those in \
+         the event's row.",
+        "Ahora la base de datos controla cada escritura: compara el token y la versión con los de la fila \
+         del evento.";
+    TO_STEPS: "Press Enter to see a checked sale step by step.",
+        "Pulsa Enter para ver paso a paso una venta con control.";
+    TO_OTHER_STEPS: "Press Enter to see the other one.", "Pulsa Enter para ver la otra.";
+    TO_SQL: "Press Enter to see the SQL.", "Pulsa Enter para ver el SQL.";
     SQL_REPORTED: "Copy this. The shop ran its last two checks:",
         "Copia esto. La tienda usó sus dos últimos controles:";
     SQL_UNKNOWN: "Copy this. Whether this shop ran its checks is unknown: its inner ports did not report them.",
         "Copia esto. No se sabe si esta tienda usó sus controles: sus puertos internos no los informaron.";
     SQL_ADVICE: "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read again.",
         "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y lee otra vez.";
-    ALL_ORDERS: "Why? One seat, two buyers: these are all orders of their steps.",
-        "¿Por qué? Un asiento, dos compradores: estas son todas las secuencias posibles de sus pasos.";
-    SELL_TWICE: "orders sell the seat twice.", "secuencias venden el asiento dos veces.";
-    SINGLE_TIMES: "Each row of this table has nine buyers, who came one at a time. Only the lock of the seats differs. Their times differ because the computer also does other work: this is noise. If the two ranges overlap, a purchase can be faster with the lock by chance.",
-        "Cada fila de esta tabla tiene nueve compradores, que llegaron de uno en uno. Solo cambia el bloqueo de los asientos. Sus tiempos varían porque la computadora también hace otras cosas: eso es ruido. Si los dos rangos se solapan, una compra con bloqueo puede ser más rápida por azar.";
-    BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed. Press Enter to reconnect it.",
-        "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo. Pulsa Enter para reconectarlo.";
-    AFTER_RECONNECTING: "An entry of the new leader replaces it. Press Enter for the answer.",
-        "Una entrada del líder nuevo la reemplaza. Pulsa Enter para ver la respuesta.";
-    LOGS_DIFFER: "Each member has a log, its list of requests for locks. An entry is committed when a majority has it, so the isolated member commits nothing. The others continue in a higher term, which is the number of their election. Press Enter to reconnect the member.",
-        "Cada miembro tiene un registro, su lista de peticiones de bloqueo. Una entrada se confirma cuando la tiene la mayoría, así que el miembro aislado no confirma nada. Los otros siguen en un mandato más alto, que es el número de su elección. Pulsa Enter para reconectar el miembro.";
-    LOGS_AGREE: "The member has taken the entries of the new leader. Press Enter for the answer.",
-        "El miembro tomó las entradas del líder nuevo. Pulsa Enter para ver la respuesta.";
-    FOUR_EVENTS: "In the first row, Ana and Ben give up after 2 seconds. In the last two rows, four buyers want four different events, and each holds a lock for half a second.",
-        "En la primera fila, Ana y Ben se rinden a los 2 segundos. En las dos últimas, cuatro compradores quieren cuatro eventos distintos, y cada uno tiene un bloqueo medio segundo.";
+    ALL_ORDERS: "The smallest race has one seat and two buyers. Each reads and writes the number of free \
+         seats. These are all orders of their steps.",
+        "La carrera más pequeña tiene un asiento y dos compradores. Cada uno lee y escribe el número de \
+         asientos libres. Estas son todas las secuencias de sus pasos.";
+    SELL_TWICE: "orders sell the seat twice: those in which both buyers read before one of them writes.",
+        "secuencias venden el asiento dos veces: aquellas en las que los dos leen antes de que uno \
+         escriba.";
+    CROWD: "First, 100 buyers come at once. Without a lock, many read the same number of free seats, as in \
+         lab 1.",
+        "Primero llegan 100 compradores a la vez. Sin bloqueo, muchos leen el mismo número de asientos \
+         libres, como en el laboratorio 1.";
+    BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed.\n\
+         Press Enter to reconnect it.",
+        "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo.\n\
+         Pulsa Enter para reconectarlo.";
+    AFTER_RECONNECTING: "An entry of the new leader replaces it.\n\
+         Press Enter to show the result on the page.",
+        "Una entrada del líder nuevo la reemplaza.\n\
+         Pulsa Enter para mostrar el resultado en la página.";
+    LOGS_DIFFER: "Each member has a log, its list of requests for locks. An entry is committed when a \
+         majority has it, so the isolated member commits nothing. The others continue in a higher term, \
+         which is the number of their election.",
+        "Cada miembro tiene un registro, su lista de peticiones de bloqueo. Una entrada se confirma cuando \
+         la tiene la mayoría, así que el miembro aislado no confirma nada. Los otros siguen en un mandato \
+         más alto, que es el número de su elección.";
+    TO_RECONNECT: "Press Enter to reconnect the member.", "Pulsa Enter para reconectar el miembro.";
+    LOGS_AGREE: "The member has taken the entries of the new leader.",
+        "El miembro tomó las entradas del líder nuevo.";
+    ONE_LOCK: "Second half: one lock for everything", "Segunda parte: un bloqueo para todo";
+    FOUR_EVENTS: "One lock for everything also prevents deadlocks, but it has a price. Four buyers want \
+         four different events, and each holds a lock for half a second.",
+        "Un bloqueo para todo también evita los deadlocks, pero tiene un precio. Cuatro compradores \
+         quieren cuatro eventos distintos, y cada uno tiene un bloqueo medio segundo.";
+    LOCK_LITTLE: "With one lock for all events, the buyers wait for each other, which takes at least 4 × \
+         0.5 = 2 seconds. Lock only what you write.",
+        "Con un bloqueo para todos los eventos, cada comprador espera a los demás, y eso tarda al menos 4 \
+         × 0.5 = 2 segundos. Pide solo el bloqueo de lo que escribes.";
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO: "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in workshop/labs/en/lab-11.md.",
         "Instala Go (https://go.dev/dl) para ver lo mismo con article.go. La versión con etcd está en workshop/labs/es/lab-11.md.";

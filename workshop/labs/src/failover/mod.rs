@@ -23,8 +23,7 @@ use self::shop::SeparateShop;
 use self::words::*;
 use crate::bench::{Bench, TRIES};
 use crate::guess::Effect;
-use crate::second_half::{conclude, heading, tell};
-use crate::terminal::paragraph;
+use crate::second_half::{heading, not_seen};
 use crate::words::{TICKETS, UNKNOWN, Word};
 
 /// A lock lives much longer than a sale may take. So a second holder is never the result of an expired lock.
@@ -48,7 +47,7 @@ enum Run {
 pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
     let Some(program) = redis_pair::installed() else { return leave_out(bench, &bench.say(GET_REDIS)).await };
     heading(bench, TITLE).await?;
-    tell(bench, STEPS).await?;
+    bench.tell(STEPS).await?;
     let mut run = sell_all(bench, &program).await;
     // On a busy computer, a request can time out. A result that is known is never repeated.
     for _ in 1..TRIES {
@@ -64,9 +63,27 @@ pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
             return leave_out(bench, &format!("{} {why:#}", bench.say(NO_START))).await;
         }
     };
-    bench.table(&rows(&sales, |word| bench.say(word))).await?;
-    let effect = if sales == SALES.map(|(_, sale)| sale) { Effect::Seen } else { Effect::NotSeen };
-    conclude(bench, effect, &[WHY, WHY_ERROR, CHECK]).await
+    report(bench, &sales).await
+}
+
+/// Prints the sales without a check, and then the one with it.
+async fn report(bench: &Bench, sales: &[Sale; 4]) -> anyhow::Result<Effect> {
+    let mut rows = rows(sales, |word| bench.say(word));
+    if *sales != SALES.map(|(_, sale)| sale) {
+        bench.table(&rows).await?;
+        return not_seen(bench).await;
+    }
+    let checked = rows.remove(SALES.len());
+    bench.pager.pause(TO_RESULT).await?;
+    bench.table(&rows).await?;
+    bench.tell(WHY).await?;
+    bench.tell(WHY_ERROR).await?;
+
+    bench.pager.pause(TO_CHECK).await?;
+    bench.tell(CHECK).await?;
+    bench.table(&[rows[0].clone(), checked]).await?;
+    bench.conclude(&bench.say(WHY_CHECK)).await?;
+    Ok(Effect::Seen)
 }
 
 async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
@@ -97,8 +114,8 @@ async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
 }
 
 async fn leave_out(bench: &Bench, reason: &str) -> anyhow::Result<Effect> {
-    bench.pager.print(&paragraph(&format!("{} {reason}", bench.say(LEFT_OUT)))).await?;
-    conclude(bench, Effect::Seen, &[]).await
+    bench.conclude(&format!("{} {reason}", bench.say(LEFT_OUT))).await?;
+    Ok(Effect::Seen)
 }
 
 fn rows(sales: &[Sale], say: impl Fn(Word) -> String) -> Vec<Vec<String>> {

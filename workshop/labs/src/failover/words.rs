@@ -16,6 +16,7 @@ words! {
             3. Cuando tiene su respuesta, el laboratorio deja que un seguidor sea el líder. Con Raft, reconecta a los seguidores.\n\
             4. Ben pide el bloqueo antes de que Ana escriba. Después escribe cada titular que vio el asiento libre.\n\
             La primera venta omite el paso 1. Espera …";
+    TO_RESULT: "Press Enter to see the result.", "Pulsa Enter para ver el resultado.";
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
     RAFT_CUT: "Raft, all links cut", "Raft, sin ningún enlace";
@@ -23,12 +24,25 @@ words! {
     GRANTED: "gets the lock", "recibe el bloqueo";
     TAKEN: "must wait", "debe esperar";
     NOT_GRANTED: "gets an error", "recibe un error";
-    WHY: "Redis grants a lock first, and copies it later. With the link, the copy arrived in time. Without it, the new leader granted Ana's lock again.",
-        "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo. Sin él, el líder nuevo concedió otra vez el de Ana.";
-    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members could elect a leader while Ana waited, so Ana's request gave up after 4 seconds.",
-        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos miembros que pudieran elegir un líder mientras Ana esperaba, y la petición de Ana se rindió a los 4 segundos.";
-    CHECK: "In the last row, the database refused Ben's write, because the seat had changed since his read. Raft needs this check, too (lab 5).",
-        "En la última fila, la base de datos rechazó la escritura de Ben, porque el asiento cambió desde su lectura. Raft también necesita este control (laboratorio 5).";
+    WHY: "Redis grants a lock first, and copies it later. With the link, the copy arrived in time, so Ben \
+         had to wait. Without it, the new leader did not know Ana's lock, and granted it again.",
+        "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo, y \
+         Ben tuvo que esperar. Sin él, el líder nuevo no conocía el bloqueo de Ana, y lo concedió otra \
+         vez.";
+    WHY_ERROR: "Raft grants a lock only when a majority has it. Unlike in the first half, no two members \
+         could elect a leader while Ana waited, so her request gave up after 4 seconds. Ben was then the \
+         only holder.",
+        "Raft solo lo concede cuando lo tiene la mayoría. A diferencia de la primera parte, no había dos \
+         miembros que pudieran elegir un líder mientras Ana esperaba, y su petición se rindió a los 4 \
+         segundos. Después, Ben fue el único titular.";
+    TO_CHECK: "Press Enter to repair the sale with Redis.", "Pulsa Enter para reparar la venta con Redis.";
+    CHECK: "Now the database checks each write, and refuses it if the seat has changed since the read.",
+        "Ahora la base de datos controla cada escritura, y la rechaza si el asiento cambió desde la \
+         lectura.";
+    WHY_CHECK: "Both still got the lock, but the database refused Ben's write. Raft needs this check, too \
+         (lab 5).",
+        "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
+         necesita este control (laboratorio 5).";
     LEFT_OUT: "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page is workshop/labs/en/lab-04.md.",
         "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos veces. Su página es workshop/labs/es/lab-04.md.";
     GET_REDIS: "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the workshop with Docker.",

@@ -49,7 +49,7 @@ enum Steps {
 const COUNTER: Steps = Steps::Counter(READ);
 const COUNTING: Steps = Steps::Count { locks_event: false };
 
-/// The three tables: usual code, its repairs in the order of our advice, and repairs that can fail.
+/// The tables of the page: usual code, its repairs in the order of our advice, and repairs that can fail.
 #[rustfmt::skip]
 pub(super) static CODES: [[Code; 3]; 3] = [
     [

@@ -25,11 +25,13 @@ use service_kit::Secret;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::RightGuess;
+use crate::LabArgs;
 use crate::bench::Bench;
+use crate::guess::{Effect, Quiz};
 use crate::pager::Stopped;
 use installed::OwnServer;
 use postgres::Measured;
+use report::Results;
 
 /// The guess "both get a ticket".
 const BOTH: usize = 3;
@@ -54,12 +56,15 @@ enum Postgres {
 
 pub(crate) async fn transactions(
     bench: &Bench,
-    args: &DatabaseArgs,
+    quiz: &Quiz<'_>,
+    args: &LabArgs,
     tasks: &TaskTracker,
-) -> anyhow::Result<RightGuess> {
+) -> anyhow::Result<Effect> {
     // Ctrl-C drops this future. The task then stops early, and the owner of `tasks` waits until it has cleaned up.
-    let (url, lang, stop) = (args.database_url.clone(), bench.lang, CancellationToken::new());
+    let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
+    let url = args.database.database_url.clone();
+    let lang = bench.lang;
     let sales = tasks.spawn(async move {
         let postgres = match url {
             Some(url) => {
@@ -70,18 +75,33 @@ pub(crate) async fn transactions(
         };
         anyhow::Ok((postgres, sqlite::race().await?))
     });
-    let (postgres, (1, Some(refusal))) = sales.await?? else { return Ok(None) };
+    let (postgres, (1, Some(refusal))) = sales.await?? else { return quiz.answer(None).await };
 
     let reason = match postgres {
         Postgres::Measured(measured) => {
-            report::measured(bench, &measured, &refusal).await?;
-            return Ok(is_as_explained(&measured).then_some(BOTH));
+            let results = Results::measured(bench, &measured);
+            results.of_the_question().await?;
+            let effect = quiz.answer(is_as_explained(&measured).then_some(BOTH)).await?;
+            if effect == Effect::Seen {
+                results.of_usual_code().await?;
+                results.of_repairs().await?;
+            }
+            if args.details {
+                results.in_detail(&measured.controls, &refusal).await?;
+            }
+            return Ok(effect);
         }
         Postgres::NotInstalled => bench.say(words::NOT_INSTALLED),
         Postgres::NotStarted(error) => format!("{} {error}", bench.say(words::NOT_STARTED)),
     };
+    let results = Results::recorded(bench);
+    bench.tell(words::NOT_MEASURED).await?;
+    results.of_the_question().await?;
+    let effect = quiz.answer(Some(BOTH)).await?;
+    results.of_usual_code().await?;
+    results.of_repairs().await?;
     report::without_postgres(bench, &reason, &refusal).await?;
-    Ok(Some(BOTH))
+    Ok(effect)
 }
 
 async fn on_given_server(url: &str, lang: Lang, stop: &CancellationToken) -> anyhow::Result<Measured> {

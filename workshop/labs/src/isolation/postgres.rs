@@ -35,7 +35,7 @@ pub(super) struct Measured {
     pub(super) version: u32,
     /// For each of the [`CODES`], a sale under each of the [`LEVELS`].
     pub(super) races: Vec<Vec<Sale>>,
-    /// The sales of the first table again, with one buyer after the other.
+    /// The sales of the usual code again, with one buyer after the other.
     pub(super) controls: Vec<Sale>,
 }
 

@@ -3,57 +3,72 @@
 use crate::words::{Word, words};
 
 words! {
-    ORDER: "The order is always: Ana buys, Ben buys, Ana commits, Ben commits. If Ben must wait, he continues \
-         after Ana's commit. There are three usual ways to buy.",
-        "El orden es siempre: compra Ana, compra Ben, commit de Ana, commit de Ben. Si Ben debe esperar, \
-         sigue tras el commit de Ana. Hay tres formas usuales de comprar.";
-    COUNTER: "counter: read the free seats, then write one less",
-        "contador: leer los asientos libres y escribir uno menos";
-    COUNT: "count: count the tickets, then insert the next one",
-        "conteo: contar los boletos e insertar el siguiente";
-    STATEMENT: "statement: count and insert in one statement",
-        "sentencia: contar e insertar en una sola sentencia";
+    ORDER: "Ana runs this code, and then Ben does, before her commit. A buyer who reads a free seat gets a \
+         ticket, and writes one less.",
+        "Ana ejecuta este código, y después Ben, antes del commit de ella. Quien lee un asiento libre \
+         recibe un boleto, y escribe uno menos.";
+    ONE_SEAT: "1 seat, 2 buyers", "1 asiento, 2 compradores";
+    TO_LEVELS: "Press Enter to try stricter settings.", "Pulsa Enter para probar ajustes más estrictos.";
     LEVELS: "The isolation level says what a transaction sees of the others:\n\
-         - read committed (default): each statement sees what was committed before it. To change or lock a \
-         row that another transaction is changing, it waits, and then reads that row again, but no other.\n\
-         - repeatable read: all statements see the same data as the first one. To change or lock a row that \
-         another transaction has changed since then is an error.\n\
-         - serializable: it is also an error if the result could not happen with one buyer after \
-         the other.",
+         - read committed (the default): each statement sees what was committed before it began.\n\
+         - repeatable read: all statements see the same data as the first one. It is an error to change a \
+         row that another transaction has changed since then.\n\
+         - serializable: it is also an error if the result could not happen with one buyer after the \
+         other.",
         "El nivel de aislamiento dice qué ve una transacción de las otras:\n\
-         - read committed (por defecto): cada sentencia ve los commits anteriores a ella. Para cambiar una \
-         fila que otra está cambiando, o pedir su bloqueo, espera y relee esa fila, pero ninguna otra.\n\
-         - repeatable read: todas las sentencias ven los mismos datos que la primera. Si otra transacción \
-         cambió una fila desde entonces, cambiarla o pedir su bloqueo es un error.\n\
+         - read committed (por defecto): cada sentencia ve los commits anteriores a su inicio.\n\
+         - repeatable read: todas las sentencias ven los mismos datos que la primera. Es un error cambiar \
+         una fila que otra transacción cambió desde entonces.\n\
          - serializable: también es un error si el resultado no podría darse con un comprador tras otro.";
-    TICKETS: "Tickets sold for 1 seat, and Ben's error:",
-        "Boletos vendidos para 1 asiento, y el error de Ben:";
-    ERROR_40001: "With 2 tickets, both saw the seat free. Repeatable read stops only the counter, because only there \
-         do both change the same row. After the error 40001, Ben retried his whole transaction, and found \
-         the seat sold.",
-        "Con 2 boletos, los dos vieron el asiento libre. Repeatable read solo detiene al contador, porque \
-         solo ahí los dos cambian la misma fila. Tras el error 40001, Ben repitió toda su transacción y \
-         encontró el asiento vendido.";
+    COUNTER: "Call the code above \"counter\". These are its tickets for 1 seat:",
+        "Llamemos «contador» al código anterior. Estos son sus boletos para 1 asiento:";
+    ERROR_40001: "Ben changes the row that Ana has changed, so both stricter levels stop him with the \
+         error 40001. He retries his whole transaction, and finds the seat sold.",
+        "Ben cambia la fila que cambió Ana, así que los dos niveles más estrictos lo detienen con el error \
+         40001. Repite toda su transacción y encuentra el asiento vendido.";
+    TO_COUNTING: "Press Enter to try two other ways to buy.",
+        "Pulsa Enter para probar otras dos formas de comprar.";
+    COUNT: "Other shops have no counter. The code \"count\" counts the tickets, and inserts one if a seat \
+         is left:",
+        "Otras tiendas no tienen contador. El código «conteo» cuenta los boletos, e inserta uno si queda \
+         un asiento:";
+    STATEMENT: "The code \"statement\" does both in one statement:",
+        "El código «sentencia» hace las dos cosas en una sola sentencia:";
+    SOLD: "Tickets sold for 1 seat:", "Boletos vendidos para 1 asiento:";
+    WHY_COUNTING: "Ben cannot see Ana's ticket before her commit, even with one statement. Each inserts a \
+         new row, so repeatable read finds no conflict. Only serializable notices that each has missed the \
+         other's ticket.",
+        "Ben no ve el boleto de Ana antes de su commit, ni con una sola sentencia. Cada uno inserta una \
+         fila nueva, así que repeatable read no ve un conflicto. Solo serializable nota que ninguno vio el \
+         boleto del otro.";
     TO_REPAIRS: "Press Enter to repair the code.",
         "Pulsa Enter para reparar el código.";
-    CONDITION: "Always subtract from the stored value, with a condition. Sell only if this has changed a row.",
-        "Resta siempre del valor guardado, con una condición. Vende solo si esto cambió una fila.";
-    CONSTRAINT: "Add a constraint, a rule that the database enforces. Both buyers choose seat number 1, and this \
-         rule refuses the second ticket.",
-        "Añade una restricción, una regla que impone la base de datos. Los dos eligen el asiento número 1, \
-         y esta regla rechaza el segundo boleto.";
-    ROW_LOCK: "If you must read first, add a row lock on the row that you change. The next buyer's \
-         read waits for it.",
-        "Si debes leer antes, añade un bloqueo de fila sobre la fila que cambias. La lectura del siguiente \
-         comprador lo espera.";
-    REPAIRED: "Tickets sold for 1 seat, with these repairs:",
-        "Boletos vendidos para 1 asiento, con estos arreglos:";
-    ERROR_23505: "Where Ben has no error, he waited for Ana's commit, and then saw 0 free seats. 23505 is \
-         the error of the constraint; serializable reports it as 40001 here. After either error, retry the \
-         whole transaction with its read, as Ben did.",
-        "Donde Ben no tiene error, esperó el commit de Ana y después vio 0 asientos libres. 23505 es el \
-         error de la restricción; aquí serializable lo informa como 40001. Tras cualquiera de los dos \
-         errores, repite toda la transacción con su lectura, como hizo Ben.";
+    CONDITION: "Three repairs work at the default level. The first subtracts from the stored value, with a \
+         condition. Sell only if this has changed a row.",
+        "Tres arreglos funcionan en el nivel por defecto. El primero resta del valor guardado, con una \
+         condición. Vende solo si esto cambió una fila.";
+    CONSTRAINT: "The second is a constraint, a rule that the database enforces. This one allows only one \
+         ticket for each seat number.",
+        "El segundo es una restricción, una regla que impone la base de datos. Esta solo permite un boleto \
+         por número de asiento.";
+    ROW_LOCK: "The third is a row lock: the read locks the counter's row until the commit, so the next \
+         buyer's read must wait.",
+        "El tercero es un bloqueo de fila: la lectura retiene la fila del contador hasta el commit, y la \
+         lectura del siguiente comprador debe esperar.";
+    TO_RESULT: "Press Enter to see their results.", "Pulsa Enter para ver sus resultados.";
+    ERROR_23505: "With the condition or `for update`, Ben waits for Ana's commit. PostgreSQL then reads \
+         that row again, and finds 0 free seats. With `unique`, both choose seat number 1, so Ben gets the \
+         error 23505. He retries, and finds the seat sold.",
+        "Con la condición o con `for update`, Ben espera el commit de Ana. Entonces PostgreSQL relee esa \
+         fila, y encuentra 0 asientos libres. Con `unique`, los dos eligen el asiento número 1, y Ben \
+         recibe el error 23505. Reintenta, y encuentra el asiento vendido.";
+    SEE_PAGE: "Some similar repairs only look right: see workshop/labs/en/lab-13.md.",
+        "Otros arreglos solo parecen correctos: mira workshop/labs/es/lab-13.md.";
+    REPAIRED: "The three repairs at each level:", "Los tres arreglos en cada nivel:";
+    WHY_REPAIRED: "At the stricter levels, Ben may not change or lock the row that Ana has changed, so he \
+         must retry. Serializable also reports the error of the constraint as 40001.",
+        "En los niveles más estrictos, Ben no puede cambiar la fila que cambió Ana ni pedir su bloqueo, \
+         así que debe reintentar. Serializable también informa el error de la restricción como 40001.";
     TO_MISTAKES: "Press Enter to see repairs that only look right.",
         "Pulsa Enter para ver arreglos que solo parecen correctos.";
     MISTAKES: "These repairs can still sell 2 tickets:",
@@ -72,17 +87,18 @@ words! {
         "El laboratorio no encontró PostgreSQL, así que solo usó SQLite.";
     NOT_STARTED: "The lab ran only on SQLite, because the installed PostgreSQL did not start:",
         "El laboratorio solo usó SQLite, porque el PostgreSQL instalado no arrancó:";
-    NOT_MEASURED: "This table was NOT measured now. It has the tickets that PostgreSQL sold for 1 seat in our tests.",
-        "Esta tabla NO se midió ahora. Tiene los boletos que PostgreSQL vendió para 1 asiento en nuestras \
-         pruebas.";
+    NOT_MEASURED: "The lab could not use PostgreSQL, so its tables were NOT measured now. They come from \
+         our tests.",
+        "El laboratorio no pudo usar PostgreSQL, así que sus tablas NO se midieron ahora. Vienen de \
+         nuestras pruebas.";
     RECORDED: "PostgreSQL (recorded)",
         "PostgreSQL (guardado)";
-    GET_POSTGRES: "To measure it and see the repairs, do one of these:\n\
+    GET_POSTGRES: "To measure the tables on PostgreSQL, do one of these:\n\
          - install it: sudo apt install postgresql\n\
          - or on a Mac: brew install postgresql@17\n\
          - add --database-url postgres://USER@HOST/DATABASE\n\
          - run docker compose run --rm workshop lab 13",
-        "Para medirla y ver los arreglos, elige una opción:\n\
+        "Para medir las tablas en PostgreSQL, elige una opción:\n\
          - instálalo: sudo apt install postgresql\n\
          - o en una Mac: brew install postgresql@17\n\
          - añade --database-url postgres://USUARIO@HOST/BASE\n\

@@ -3,6 +3,7 @@
 use reqwest::Method;
 use testkit::{Program, eventually};
 
+use super::answer_first::assert_answers_first;
 use super::learner::SOON;
 use super::{TOKENS, command, shop_with_a_race};
 use crate::support::AllInOne;
@@ -28,16 +29,14 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     let run = tokio::join!(lab.kill_on_drop(true).output(), end_help).0.unwrap();
     let said = String::from_utf8_lossy(&run.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(said.contains(": 10 seats, and "), "{run:?}");
-    for row in ["for the lock without a lock ", " ms with a shared lock "] {
-        let range: Vec<_> = said.split_once(row).expect(&said).1.split(' ').take(3).collect();
-        assert_eq!(range[2], "to", "a purchase has a range, which shows the noise: {said}");
-    }
-    assert!(said.contains("so its differences are noise: "), "{said}");
+    assert_answers_first(&String::from_utf8_lossy(&run.stdout));
+    assert!(said.contains("with a shared lock 10 10 0 ") && said.contains("A typical one waited "), "{said}");
+    assert!(!said.contains("noise") && !said.contains("mutex"), "no figure needs an excuse: {said}");
 
     // A busy machine can hide the effect, but it cannot make a purchase faster than its round trips.
     let has_answer = said.contains("The right answer is C: about 240 ms");
     assert_eq!(run.status.code(), Some(i32::from(!has_answer)), "{run:?}");
-    for (row, least_ms) in [("one region, 30 ms ", 90.0), ("two continents, 80 ms ", 240.0)] {
+    for (row, least_ms) in [("one building 2 ms ", 6.0), ("two continents 80 ms ", 240.0)] {
         let mut cells = said.split_once(row).expect(&said).1.split(' ');
         let time: f64 = cells.next().unwrap().parse().expect(&said);
         let ms = if cells.next() == Some("s") { time * 1000.0 } else { time };

@@ -57,6 +57,7 @@ async fn only_redis_without_its_link_and_a_check_sells_twice_and_the_redis_of_th
     assert!(said.contains("Redis, link cut gets the lock gets the lock 2"));
     assert!(said.contains("Raft, all links cut gets an error gets the lock 1"));
     assert!(said.contains("Redis, link cut, checked write gets the lock gets the lock 1"));
+    assert!(!said.contains("row lock") && !said.contains("serializable"), "the lab does not explain these");
     of_user.set_nonblocking(true).unwrap();
     assert_eq!(of_user.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     servers_end(&programs).await;

@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::answer_first::assert_answers_first;
 use super::learner::{Learner, SOON, folder};
 use super::workshop::{read, take_lab};
 use crate::support::AllInOne;
@@ -34,6 +35,9 @@ async fn ends_with(status: i32, lab: &mut Command) -> String {
     let run = timeout(SOON, lab.output()).await.unwrap().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
     assert_eq!(run.status.code(), Some(status), "{said}");
+    if status == 0 && said.starts_with("Lab") {
+        assert_answers_first(&said);
+    }
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -83,10 +87,10 @@ async fn two_learners_measure_the_published_tables_beside_the_tables_of_a_user()
         .unwrap();
     let repository = Path::new(REPOSITORY);
     let learner = async |lang: &str, control: &str| {
-        let said = ends_with(0, &mut lab(&["--lang", lang, "--database-url", &url])).await;
+        let said = ends_with(0, &mut lab(&["--lang", lang, "--details", "--database-url", &url])).await;
         let rows = rows_of(&repository.join(format!("workshop/labs/{lang}/lab-13.md")));
         assert_eq!(rows.len(), 9);
-        for table in rows.chunks(3) {
+        for table in [&rows[..1], &rows[1..3], &rows[3..6], &rows[6..]] {
             assert!(said.contains(&table.concat().join(" ")), "{table:?}\n{said}");
         }
         let levels = said.find("- repeatable read: ").expect(&said);
@@ -147,6 +151,11 @@ async fn an_installed_server_is_used_and_deleted_whatever_the_variables_of_anoth
     lab.envs([("DATABASE_URL", "other:"), ("PGUSER", "other"), ("PGSSLMODE", "require")]);
     let said = ends_with(0, lab.env("TMPDIR", temporary.path())).await;
     assert!(said.contains("counter 2 1 (40001) 1 (40001)"), "{said}");
+    assert!(
+        said.contains("counter + condition 1 count + unique 1 (23505) counter + for update 1 "),
+        "{said}"
+    );
+    assert!(!said.contains("counter + check") && !said.contains(" of 9 "), "these need --details: {said}");
     assert_eq!(files_in(&temporary).len(), 0);
 }
 

@@ -1,4 +1,4 @@
-//! A learner at a real terminal, in which `last-ticket workshop` runs.
+//! A learner at a real terminal, in which the workshop or a lab runs.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -35,6 +35,8 @@ pub(super) struct Learner {
     columns: usize,
     rows: usize,
     unread: Vec<u8>,
+    /// What the learner has seen since the screen was last cleared.
+    pub(super) scrollback: String,
 }
 
 impl Learner {
@@ -43,19 +45,34 @@ impl Learner {
     }
 
     pub(super) fn starts_in(
-        (columns, rows): (usize, usize),
+        size: (usize, usize),
         folder: &Path,
         variables: &[(&str, &str)],
         flags: &[&str],
     ) -> Self {
+        Self::runs(&[&["workshop"], flags].concat(), size, folder, variables)
+    }
+
+    pub(super) fn runs(
+        args: &[&str],
+        (columns, rows): (usize, usize),
+        folder: &Path,
+        variables: &[(&str, &str)],
+    ) -> Self {
         let mut command = testkit::command(folder.join(".bin/python3"));
         command.args(["-c", TERMINAL, "python3", "-c", SIZED, &rows.to_string(), &columns.to_string()]);
-        command.args([env!("CARGO_BIN_EXE_last-ticket"), "workshop"]).args(flags);
+        command.arg(env!("CARGO_BIN_EXE_last-ticket")).args(args);
         command.current_dir(folder).env("PATH", folder.join(".bin"));
         command.envs(variables.iter().copied());
         command.envs([("TERM", "xterm"), ("NO_COLOR", "1"), ("EXERCISE_TIMEOUT", "1h")]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        Self { terminal: command.spawn().unwrap(), columns, rows, unread: Vec::new() }
+        Self {
+            terminal: command.spawn().unwrap(),
+            columns,
+            rows,
+            unread: Vec::new(),
+            scrollback: String::new(),
+        }
     }
 
     pub(super) async fn types(&mut self, keys: &str) {
@@ -70,7 +87,12 @@ impl Learner {
             let is_prompt = said.ends_with(" > ") || (line.contains("Enter") && said.ends_with(". "));
             if is_prompt && said.contains(text) {
                 self.unread.clear();
-                return said.rsplit(CLEAR).next().unwrap().to_owned();
+                if said.contains(CLEAR) {
+                    self.scrollback.clear();
+                }
+                let screen = said.rsplit(CLEAR).next().unwrap();
+                self.scrollback += screen;
+                return screen.to_owned();
             }
             let read = timeout(SOON, self.terminal.stdout.as_mut().unwrap().read_buf(&mut self.unread)).await;
             assert!(matches!(read, Ok(Ok(1..))), "expected {text:?}:\n{said}");

@@ -1,5 +1,6 @@
 //! The labs of the workshop, as a learner runs them: each must show its effect.
 
+mod answer_first;
 mod by_hand;
 mod distance;
 mod failover;
@@ -62,6 +63,9 @@ fn shows_its_effect_with(args: &[&str], variables: &[(&str, &str)]) -> String {
     let (said, errors) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     eprintln!("{said}\n{errors}");
     assert_eq!(run.status.code(), Some(0));
+    answer_first::assert_answers_first(&said);
+    let has_advice = said.contains("In your own service:") || said.contains("En tu servicio:");
+    assert_eq!(has_advice, args[0] == "7", "only lab 7 gives the closing advice");
     let lang = if args.contains(&"es") { Lang::Es } else { Lang::En };
     let next = Part::Lab(args[0].parse().unwrap()).what_follows("last-ticket", lang);
     assert!(said.ends_with(&format!("--commands\n{next}\n")), "the lab ends with the next part of the plan");
@@ -104,6 +108,7 @@ fn lab_1_sells_seats_twice_without_a_lock() {
     let sold = said.split("without a lock 10 ").nth(1).unwrap().split(' ').next().unwrap();
     let right = if sold.parse::<u32>().unwrap() > 20 { "C: more than 20" } else { "B: 11 to 20" };
     assert!(said.contains(&format!("Your guess was wrong. The right answer is {right}.")));
+    assert!(said.contains("If all 100 read"), "the lab explains how each buyer can get a ticket");
     assert!(said.contains("4 of 6 orders sell the seat twice"));
 }
 
@@ -121,6 +126,7 @@ async fn lab_4_shows_the_log_on_the_page_and_loses_no_purchase_with_the_leader()
     page_receives(&shop, r#""shows_log":true"#).await;
     let said = lab.await.unwrap();
     assert!(said.contains("The right answer is B: a short wait, and then a ticket."));
+    assert!(said.contains("time the last one before the cut ticket "), "the slow first purchase is left out");
     assert!(said.contains("Left out: the second half") && said.contains("install redis-server"));
     page_receives(&shop, r#""shows_log":false"#).await;
     shop.stop().await;
@@ -133,7 +139,8 @@ async fn lab_5_needs_the_token_in_one_order_and_the_version_in_the_other() {
     let said = shows_its_effect(&["5", "--target", &url]);
     let received = page_receives(&shop, "event: audience").await;
     shop.stop().await;
-    assert!(said.contains("no check, Ana writes first ticket ticket nothing"));
+    assert!(said.contains("no check, Ana writes first ticket ticket The right answer"));
+    assert!(received.contains(r#"["no check, Ana writes first","ticket","ticket","nothing"]"#));
     assert!(said.contains("checked, Ben writes first sold out ticket the token"));
     assert!(said.contains("checked, Ana writes first ticket sold out the version"));
     assert!(said.contains("The right answer is C: both."));
@@ -210,10 +217,13 @@ fn lab_7_sells_without_a_lock_cluster_and_saves_paid_calls_with_a_lock() {
     assert!(said.contains("no answer 1 the members reconnect 2 Ben tries again ticket 2"));
     assert!(said.contains("The right answer is C: only the one with the condition."));
     assert!(
-        said.contains("whole sale lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 ")
+        said.contains("paid calls lock, all at once 20 20 ") && said.contains("no lock, one by one 20 20 ")
     );
     let calls = said.split("no lock, all at once 20 ").nth(1).unwrap().split(' ').next().unwrap();
-    assert!(calls.parse::<u32>().unwrap() > 20);
+    let calls: u32 = calls.parse().unwrap();
+    assert!(calls > 20);
+    let right = if calls > 40 { "C: more than 40" } else { "B: 21 to 40" };
+    assert!(said.contains(&format!("one by one 20 20 The right answer is {right}.")));
 }
 
 #[thorough::only]

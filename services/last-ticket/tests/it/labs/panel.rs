@@ -4,6 +4,7 @@ use std::fs::{self, File};
 
 use exercises::plan::{self, Part::Exercise};
 
+use super::answer_first::assert_answers_first;
 use super::learner::{Learner, folder};
 use super::workshop::{STEPS, read, save, step, take_lab};
 
@@ -68,7 +69,7 @@ async fn lab_4_sells_nothing_until_the_learner_has_had_time_to_open_its_page() {
     learner.sees("").await;
     learner.enters("lab 4", "B. ").await;
     let screen = learner.enters("b", "Press Enter to start the sale.").await;
-    assert!(screen.contains("/explore") && !screen.contains("is isolated"), "{screen}");
+    assert!(screen.contains("/explore") && !screen.contains("the cut"), "{screen}");
     learner.types("q\n").await;
     learner.ends_with(0).await;
 }
@@ -113,6 +114,7 @@ async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
 fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
     let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();
     let said = String::from_utf8_lossy(&run.stdout);
+    assert_answers_first(&said);
     assert_eq!(said.matches("committed up to").count(), 2, "{run:?}");
     assert!(!said.contains("http://") && !said.contains("null"), "{said}");
 }

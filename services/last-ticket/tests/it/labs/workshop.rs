@@ -7,6 +7,7 @@ use exercises::plan::Part::{self, Exercise, Lab};
 use exercises::plan::{SHORT, WHOLE};
 use testkit::eventually;
 
+use super::answer_first::{assert_answers_first, tables_in};
 use super::learner::{Learner, SOON, folder};
 
 pub(super) const STEPS: usize = WHOLE.len();
@@ -48,12 +49,23 @@ fn solve(folder: &Path, exercise: &str) {
 /// Takes the lab that is on the screen, and goes to the next step. A race may not happen: then there must be no tick.
 pub(super) async fn take_lab(learner: &mut Learner, folder: &Path, number: usize, guess: &str) -> String {
     let mut screen = learner.enters(guess, "").await;
-    while !screen.ends_with("> ") {
-        screen += &learner.enters("", "").await;
+    loop {
+        assert!(tables_in(&screen) <= 1, "one table at a time:\n{screen}");
+        let asks_again = screen.ends_with(") > ");
+        if screen.ends_with("> ") && !asks_again {
+            break;
+        }
+        screen = learner.enters(if asks_again { guess } else { "" }, "").await;
     }
+    let screen = learner.scrollback.clone();
+    assert_answers_first(&screen);
     // The second half of a lab can miss its effect after the guess was judged.
     let is_seen = !screen.contains("its effect") && !screen.contains("su efecto");
     assert!(!is_seen || screen.contains("Your guess was") || screen.contains("certaste"), "{screen}");
+    if is_seen && number == 7 {
+        let verdicts = screen.matches("Your guess was").chain(screen.matches("certaste"));
+        assert_eq!(verdicts.count(), 2, "the second question waits for a guess, too:\n{screen}");
+    }
     assert_eq!(read(folder, PROGRESS).contains(&format!("done: lab {number}\n")), is_seen, "{screen}");
     learner.enters(if is_seen { "" } else { "s" }, "").await
 }
@@ -133,6 +145,38 @@ async fn a_lab_gets_its_tick_and_a_skipped_step_gets_none() {
     learner.enters("", &heading(1)).await;
 
     assert!(Learner::starts(folder, "C", &[]).ends_with(3).await.contains("already running"));
+}
+
+#[tokio::test]
+async fn an_old_runtime_is_named_before_the_first_step_and_blocks_nothing() {
+    const OLD_NODE: &str = "#!/bin/sh\n[ $1 = --version ] && echo v12.22.6 || { echo SyntaxError; exit 1; }";
+    for (lang, no_blame, not_yet) in
+        [("en", "Your code is not the cause", "not yet:"), ("es", "La causa no es tu código", "todavía no:")]
+    {
+        let Some(folder) = folder() else { return };
+        let install = |script: &str| {
+            // If this process wrote the file, the child of another test could keep it open for writing.
+            let mut sh = testkit::blocking_command("sh");
+            sh.args(["-c", r#"echo "$0" >node && chmod +x node"#, script]);
+            assert!(sh.current_dir(folder.path().join(".bin")).status().unwrap().success());
+        };
+        install(OLD_NODE);
+        save(folder.path(), PROGRESS, "language: javascript\nplan: whole\nat: lab 1\n");
+        let mut learner = Learner::starts_in((60, 14), folder.path(), &[], &["--lang", lang]);
+        assert!(learner.sees("").await.contains("Node.js 12.22.6"));
+        learner.enters("o", "A. Python").await;
+        let note = learner.enters("b", "").await;
+        learner.enters("", "→ ·  1").await;
+        learner.enters("", "C. ").await;
+        learner.enters("l", "→").await;
+        let exercise = learner.enters("exercise 1", no_blame).await;
+        for text in ["Node.js 12.22.6", "Node.js 18", "--language python", "docker compose run"] {
+            assert!(note.contains(text) && exercise.contains(text), "{text}:\n{note}\n{exercise}");
+        }
+        assert!(!exercise.contains("SyntaxError"), "{exercise}");
+        install("#!/bin/sh\n");
+        learner.enters("", not_yet).await;
+    }
 }
 
 #[tokio::test]
