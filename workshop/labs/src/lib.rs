@@ -128,7 +128,7 @@ impl LabArgs {
     }
 
     fn is_interactive(&self) -> bool {
-        !self.no_pause && stdin().is_terminal() && kit_output::stdout().is_terminal()
+        !self.no_pause && stdin().is_terminal()
     }
 }
 

@@ -1,6 +1,6 @@
 //! [`Pager`]: prints the results of a lab as they come, and waits for the Enter key between them.
 //!
-//! It also waits before new text would push unread text off the screen. A pipe gets all without a wait.
+//! It also waits before new text would push unread text off the screen. Without a keyboard, it never waits.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

@@ -128,9 +128,10 @@ words! {
          seats. These are all orders of their steps.",
         "La carrera más pequeña tiene un asiento y dos compradores. Cada uno lee y escribe el número de \
          asientos libres. Estas son todas las secuencias de sus pasos.";
-    SELL_TWICE: "orders sell the seat twice: those in which both buyers read before one of them writes.",
+    SELL_TWICE: "orders sell the seat twice: those in which both buyers read before one of them writes. \
+         They happen only if the two come at nearly the same moment.",
         "secuencias venden el asiento dos veces: aquellas en las que los dos leen antes de que uno \
-         escriba.";
+         escriba. Solo ocurren si los dos llegan casi a la vez.";
     CROWD: "First, 100 buyers come at once. Without a lock, many read the same number of free seats, as in \
          lab 1.",
         "Primero llegan 100 compradores a la vez. Sin bloqueo, muchos leen el mismo número de asientos \

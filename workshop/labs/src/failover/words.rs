@@ -39,10 +39,10 @@ words! {
     CHECK: "Now the database checks each write, and refuses it if the seat has changed since the read.",
         "Ahora la base de datos controla cada escritura, y la rechaza si el asiento cambió desde la \
          lectura.";
-    WHY_CHECK: "Both still got the lock, but the database refused Ben's write. Raft needs this check, too \
-         (lab 5).",
+    WHY_CHECK: "Both still got the lock, but the database refused Ben's write. Raft needs this check, \
+         too, because a lock can expire (lab 5).",
         "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
-         necesita este control (laboratorio 5).";
+         necesita este control, porque un bloqueo puede caducar (laboratorio 5).";
     LEFT_OUT: "Left out: the second half, in which Redis loses its leader, too, and a seat is sold twice. Its page is workshop/labs/en/lab-04.md.",
         "Se omitió la segunda parte, en la que Redis también pierde a su líder y un asiento se vende dos veces. Su página es workshop/labs/es/lab-04.md.";
     GET_REDIS: "To run it, install redis-server (`apt install redis-server` or `brew install redis`), or take the workshop with Docker.",

@@ -56,12 +56,14 @@ words! {
         "El tercero es un bloqueo de fila: la lectura retiene la fila del contador hasta el commit, y la \
          lectura del siguiente comprador debe esperar.";
     TO_RESULT: "Press Enter to see their results.", "Pulsa Enter para ver sus resultados.";
-    ERROR_23505: "With the condition or `for update`, Ben waits for Ana's commit. PostgreSQL then reads \
-         that row again, and finds 0 free seats. With `unique`, both choose seat number 1, so Ben gets the \
-         error 23505. He retries, and finds the seat sold.",
-        "Con la condición o con `for update`, Ben espera el commit de Ana. Entonces PostgreSQL relee esa \
-         fila, y encuentra 0 asientos libres. Con `unique`, los dos eligen el asiento número 1, y Ben \
-         recibe el error 23505. Reintenta, y encuentra el asiento vendido.";
+    ERROR_23505: "With the condition or `for update`, Ben waits for Ana's commit. After such a wait, \
+         PostgreSQL makes an exception: it reads that row again, and finds 0 free seats. With `unique`, \
+         both choose seat number 1, so Ben gets the error 23505. He retries, and finds the seat sold. That \
+         works only if each ticket has the number of a real seat.",
+        "Con la condición o con `for update`, Ben espera el commit de Ana. Tras esa espera, PostgreSQL hace \
+         una excepción: relee esa fila, y encuentra 0 asientos libres. Con `unique`, los dos eligen el \
+         asiento número 1, y Ben recibe el error 23505. Reintenta, y encuentra el asiento vendido. Eso solo \
+         funciona si cada boleto tiene el número de un asiento real.";
     SEE_PAGE: "Some similar repairs only look right: see workshop/labs/en/lab-13.md.",
         "Otros arreglos solo parecen correctos: mira workshop/labs/es/lab-13.md.";
     REPAIRED: "The three repairs at each level:", "Los tres arreglos en cada nivel:";
