@@ -5,7 +5,8 @@
 //   k6 run own-shop.js -e URL=http://127.0.0.1:3000/buy -e SEATS=10
 //
 // With `k6 run` or `loadtest run`, variables replace the flags of `loadtest race --help`: URL, METHOD, BODY, HEADERS, SEATS
-// (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, COUNT_URL, COUNT_WAIT and QUEUED=1. Separate URLs with commas or spaces.
+// (default: 1), BUYERS, TWICE, SOLD_TEXT, REFUSED_TEXT, SEAT_FIELD, COUNT_URL, COUNT_WAIT and QUEUED=1.
+// Separate URLs with commas or spaces.
 // HEADERS has one `Name: value` on each line, where a typed \n also ends a line. It can also be a JSON list or object.
 // BODY is sent as JSON, unless HEADERS has another Content-Type.
 //

@@ -7,6 +7,7 @@
 mod count;
 mod files;
 mod reset;
+mod rounds;
 mod variables;
 
 use std::path::Path;
@@ -20,10 +21,10 @@ use kit_output::{errln, out, outln};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStderr, Command};
 
-use self::reset::Reset;
 use crate::cli::RaceArgs;
 
-/// Names the file to which the script writes `pass`, `fail` or `unknown`.
+/// Names the file to which the script writes `pass`, `fail` or `unknown`. In round 0, a second word can
+/// follow: `remembers-buyers`.
 const VERDICT_FILE: &str = "VERDICT_FILE";
 /// The number of the round. In round 0, the script only checks the reset.
 const ROUND: &str = "ROUND";
@@ -36,6 +37,15 @@ enum Verdict {
     Unknown = 2,
 }
 
+/// What one run of the script has found.
+struct Outcome {
+    verdict: Verdict,
+    /// The text for the user.
+    report: String,
+    /// Whether the sold-out shop shows an earlier buyer a ticket. Only round 0 tries that.
+    remembers_buyers: bool,
+}
+
 /// Runs the script, or writes it for `--init`. Returns the exit status.
 pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     if let Some(path) = &args.init {
@@ -44,9 +54,7 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let built_in = folder.path().join("own-shop.js");
     match &args.script {
-        Some(path) => {
-            files::check(path, args.count.is_some() || args.count_command.is_some(), has_rounds(args))?;
-        }
+        Some(path) => files::check(path, args)?,
         None => files::write(&built_in)?,
     }
     let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
@@ -55,8 +63,8 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
     if let Some(counter) = &counter {
         command.env("COUNT_URL", &counter.url).env("COUNT_IS_COMMAND", "1");
     }
-    let (verdict, report) = if has_rounds(args) {
-        run_rounds(args, &mut command).await?
+    let Outcome { verdict, report, .. } = if has_rounds(args) {
+        rounds::run(args, &mut command).await?
     } else {
         run_once(args, &mut command).await?
     };
@@ -81,44 +89,7 @@ fn has_rounds(args: &RaceArgs) -> bool {
     args.rounds > 1 || args.reset.is_some() || args.reset_command.is_some()
 }
 
-/// Returns the verdict and the report of the first round that does not pass, or of the last one.
-async fn run_rounds(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(Verdict, String)> {
-    let reset = Reset::of(args)?;
-    command.envs(reset.is_none().then_some(("NEEDS_RESET", "1")));
-    let mut run_round = async |round: u32| {
-        OptionFuture::from(reset.as_ref().map(Reset::run)).await.transpose()?;
-        run_once(args, command.env(ROUND, round.to_string())).await
-    };
-    // A reset that leaves too many seats would look like an oversell. Without a race, only the reset can be the cause.
-    let (verdict, report) = run_round(0).await?;
-    if verdict != Verdict::Pass {
-        return Ok((Verdict::Unknown, format!("{report}\n{}", about_failed_check(args))));
-    }
-    outln!("After a reset, buyers who came one by one got the right number of seats.");
-    let mut round = 1;
-    loop {
-        let (verdict, report) = run_round(round).await?;
-        let title = format!("Round {round} of {}", args.rounds);
-        if verdict != Verdict::Pass || round == args.rounds {
-            return Ok((verdict, format!("{title}:\n\n{report}")));
-        }
-        outln!("{title}: no oversell.");
-        round += 1;
-    }
-}
-
-fn about_failed_check(args: &RaceArgs) -> String {
-    let seats = args.seats.unwrap_or_default();
-    format!(
-        "Unknown: the check of the reset has failed, so no round was run.\n\
-         Buyers came one by one. The shop must sell to exactly {seats}, and refuse the next.\n\
-         If it has sold another number, check the reset and --seats.\n\
-         If it shows an earlier buyer the same ticket again, add --count.\n"
-    )
-}
-
-/// Runs the script. Returns its verdict and its report.
-async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(Verdict, String)> {
+async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
     // Each round has a new file, so that none can take over the verdict of an earlier one.
     let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
     let mut child = command.env(VERDICT_FILE, file.path()).spawn().context("cannot start `loadtest run`")?;
@@ -126,16 +97,19 @@ async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<(Ver
     let (failure, ended) = tokio::try_join!(pass_on(log), child.wait_with_output())?;
 
     let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
-    let verdict = match fs::read_to_string(file.path()).as_deref() {
-        Ok("pass") if ended.status.success() => Verdict::Pass,
-        Ok("fail") => Verdict::Fail,
-        Ok("unknown") if is_complete => Verdict::Unknown,
+    let findings = fs::read_to_string(file.path()).unwrap_or_default();
+    let mut words = findings.split(' ');
+    let verdict = match words.next() {
+        Some("pass") if ended.status.success() => Verdict::Pass,
+        Some("fail") => Verdict::Fail,
+        Some("unknown") if is_complete => Verdict::Unknown,
         _ if failure.is_empty() => bail!("the script has ended without a verdict ({})", ended.status),
         _ if args.script.is_some() => bail!("{}", failure.join("\n")),
         // The lines of the built-in script mean nothing to the user.
         _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
     };
-    Ok((verdict, String::from_utf8_lossy(&ended.stdout).into_owned()))
+    let report = String::from_utf8_lossy(&ended.stdout).into_owned();
+    Ok(Outcome { verdict, report, remembers_buyers: words.next() == Some("remembers-buyers") })
 }
 
 fn init(path: &Path) -> anyhow::Result<()> {

@@ -1,10 +1,11 @@
 // Turns an HTTP response into plain data that can be compared with other answers, and printed.
+import { seatsIn } from './seats.js';
 import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
 import { leavesOf, oneLine, parseJson } from './text.js';
 
 /**
  * @import { Response } from 'k6/http'
- * @typedef {'first' | 'repeat' | 'crowd' | 'rush' | 'rest' | 'replay'} Step
+ * @typedef {'first' | 'repeat' | 'crowd' | 'rush' | 'rest' | 'replay' | 'return'} Step
  * @typedef {object} Answer
  * @property {{number: number, seat: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
@@ -15,6 +16,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {number} [retry] 0 for the purchase, 1 for its first retry
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
  * @property {Record<string, string[]>} words by their place, which is the JSON field and the word before
+ * @property {import('./seats.js').Seats} seats the seat that the shop has given
  * @property {string} text for people
  * @property {string[]} echoes its words that the request also has
  */
@@ -46,7 +48,9 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const echoes = (text.match(/[\p{L}\d]+/gu) ?? []).filter((word) => request.includes(word) || request.includes(encodeURI(word)));
   const cause = hasRefusedText ? 'sold out' : obstacleOf(res);
   const reason = stated === 'sale' ? undefined : cause;
-  return { buyer: { number, seat }, step, status: res.status, stated, isNamed, reason, form, words, text, echoes };
+  const buyer = { number, seat };
+  const seats = seatsIn(json);
+  return { buyer, step, status: res.status, stated, isNamed, reason, form, words, seats, text, echoes };
 }
 
 /** Whether the shop may or may not have sold a ticket. @param {{status: number, stated?: Answer['stated']}} answer */

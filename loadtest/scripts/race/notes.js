@@ -4,7 +4,8 @@ import { check } from 'k6';
 
 /**
  * @typedef {{before: number, after: number, beforeRush: number, secondTickets: number, isLate?: boolean}} Count
- * @typedef {{answer?: import('./answer.js').Answer, doubt?: string, count?: Count, isLate?: boolean, hasEnded?: boolean}} Note
+ * @typedef {{answer?: import('./answer.js').Answer, doubt?: string, count?: Count, isLate?: boolean,
+ *   remembersBuyers?: boolean, hasEnded?: boolean}} Note
  * @typedef {{name: string, checks: {name: string}[], groups: Group[]}} Group
  */
 

@@ -1,5 +1,6 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
+import { aboutComparedSeats } from './seats.js';
 import { ROUND, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
@@ -30,6 +31,7 @@ export function report(data, shop) {
   const sentences = [
     aboutSeats(verdict),
     aboutRepeats(verdict),
+    result === 'pass' && !shop.hasNamedSeats && aboutComparedSeats(ofKind(verdict.readings, 'sale')),
     !shop.hasCount && verdict.hasSucceeded &&
       `This run has counted answers, which mislead if a shop queues its orders.\nTo count the tickets, add ${countFlags}.`,
     result === 'pass' && SEATS < TWICE + 3 && 'So few seats can hide a lost update. Use more.',
@@ -37,9 +39,10 @@ export function report(data, shop) {
     result === 'pass' && !__ENV.ROUND && 'The last seat was contested once. A short race needs several runs.',
     verdict.isOversold && 'How to repair it: docs/strategies.md#you-may-need-no-lock',
   ];
-  const paragraphs = [table(verdict), ...(ROUND === 0 ? [advice] : [aboutRun(verdict), advice, sentences]).map(wrap)];
+  const paragraphs = [table(verdict), ...(ROUND === 0 ? [[...advice, aboutCheck(verdict)]] : [aboutRun(verdict), advice, sentences]).map(wrap)];
   const stdout = paragraphs.filter((lines) => lines.length).map((lines) => `${lines.join('\n')}\n`).join('\n');
-  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: result } : { stdout };
+  const findings = verdict.remembersBuyers ? `${result} remembers-buyers` : result;
+  return VERDICT_FILE ? { stdout, [VERDICT_FILE]: findings } : { stdout };
 }
 
 /** Lists the answers in groups of one kind and one shape. @param {Verdict} verdict */
@@ -107,8 +110,18 @@ function aboutSeats({ least, most, isOversold, isExact, sharedSeat, freeSeats, s
   if (doubt) return 'Unknown: could not tell whether your shop oversells.';
   const result = `${amount(isOversold ? least : most, 'ticket')} for ${amount(SEATS, 'seat')}.`;
   if (!isOversold) return `No oversell: your shop sold ${isExact ? '' : 'at most '}${result}`;
-  const seat = sharedSeat ? ` Seat ${sharedSeat[0]} was sold ${sharedSeat[1]} times.` : '';
-  return `Oversold: your shop sold ${isExact ? '' : 'at least '}${result}${seat}`;
+  return `Oversold: your shop sold ${isExact ? '' : 'at least '}${result}${aboutSharedSeat(sharedSeat)}`;
+}
+
+/** The check of a reset gives no verdict on the shop. @param {Verdict} verdict */
+function aboutCheck({ least, isOversold, sharedSeat }) {
+  const sold = `Buyers who came one by one got ${amount(least, 'ticket')} for ${amount(SEATS, 'seat')}.`;
+  return isOversold && sold + aboutSharedSeat(sharedSeat);
+}
+
+/** @param {Verdict['sharedSeat']} shared */
+function aboutSharedSeat(shared) {
+  return shared ? ` Seat ${shared.seat} was sold ${shared.buyers} times.` : '';
 }
 
 /** @param {Verdict} verdict */

@@ -7,7 +7,7 @@ import { readCount, stableCount } from './count.js';
 import { note } from './notes.js';
 import { report } from './report.js';
 import { BUYERS, COUNT_URL, ROUND, SEATS, TEMPLATE, TWICE } from './settings.js';
-import { likelySales } from './shapes.js';
+import { likelySales, readShapes } from './shapes.js';
 import { oneLine } from './text.js';
 import { counted, measure, soldTwice, thresholds } from './thresholds.js';
 import { buyersOf, ofKind, readTickets } from './tickets.js';
@@ -21,6 +21,9 @@ export { SEATS };
  * @typedef {{answers: Answer[], buyers: number, hasKeys: boolean, countBefore: number, secondTickets: number, crowd: number,
  *   alone: number, taken: number, hasFailed?: boolean, repeater?: {number: number, seat: number, key?: string}}} Start before the rush
  */
+
+/** `loadtest race --help` promises this, so that users know how many accounts to create. */
+const HIGHEST_BUYER = TWICE + BUYERS + SEATS + 1;
 
 /** Returns what a k6 script exports. @param {import('./buyer.js').Shop} steps */
 export function race(steps) {
@@ -156,21 +159,37 @@ function rush(shop, start) {
 function finish(shop, start) {
   const answers = [...start.answers];
   if (!start.hasFailed) attempt(() => answers.push(...buyTheRest(shop, start)));
-  // Without a count, a ticket that a reset has kept must not look like a sale.
-  if (ROUND === 0) replay(shop, { number: shop.hasCount ? 1 : TWICE + BUYERS + 1, seat: start.buyers ? SEATS : 1 }, ['rest']);
+  if (ROUND === 0 && !shop.hasCount) note({ remembersBuyers: remembersBuyers(shop, start, answers) });
   if (shop.hasCount) attempt(() => countAgain(shop, start));
   else measure([...answers, ...(readTickets(answers).isSoldOut ? replay(shop, start.repeater, ['replay', 'replay']) : [])]);
   note({ hasEnded: true });
 }
 
+/**
+ * Whether the first buyer still gets a ticket with a new key, although the shop is sold out. In such a shop,
+ * a ticket that a reset has kept would look like a sale.
+ * @param {Shop} shop @param {Start} start @param {Answer[]} answers
+ */
+function remembersBuyers(shop, start, answers) {
+  if (!readTickets(answers).isSoldOut) return false;
+  const firstBuyer = { number: TWICE + BUYERS + 1, seat: start.buyers ? SEATS : 1 };
+  const again = replay(shop, firstBuyer, ['return']);
+  return again.some(isSuccess) && readShapes([...answers, ...again]).at(-1)?.kind !== 'refusal';
+}
+
 /** The first early buyer has used one of these numbers, and the highest seat. @param {Start} start */
 function lateBuyer(start) {
   const turn = ++start.alone;
-  return newBuyer(TWICE + BUYERS + Math.min(start.buyers, 1) + turn, Math.min(turn, SEATS));
+  const number = TWICE + BUYERS + Math.min(start.buyers, 1) + turn;
+  // The check of a reset has no rush, so it continues with the numbers of those buyers.
+  return newBuyer(number > HIGHEST_BUYER ? number - HIGHEST_BUYER : number, Math.min(turn, SEATS));
 }
 
 /** @param {Shop} shop @param {Start} start */
 function buyTheRest(shop, start) {
+  let buyersMax = SEATS + 1;
+  // The check of a reset also buys the seats that are too many, so that it leaves none to the first round.
+  if (ROUND === 0) buyersMax = shop.hasNamedSeats ? SEATS + 2 : HIGHEST_BUYER;
   const answers = [];
   do {
     answers.push(...buy(shop, lateBuyer(start), 'rest', start.hasKeys));
@@ -179,7 +198,7 @@ function buyTheRest(shop, start) {
     // One answer with a new shape may be the sale of the last seat, so it takes two.
     const lastTwo = readTickets([...start.answers, ...answers.slice(-2)]).readings.slice(start.answers.length);
     if (isLost(last) || last.stated === 'refusal' || ofKind(lastTwo, 'refusal').length === 2) break;
-  } while (start.alone + Math.min(start.buyers, 1) <= SEATS);
+  } while (start.alone + Math.min(start.buyers, 1) < buyersMax);
   return answers;
 }
 

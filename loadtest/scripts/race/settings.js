@@ -7,13 +7,14 @@ export const BODY = __ENV.BODY ?? '{"buyer": "{buyer}"}';
 export const HEADERS = headersOf(__ENV.HEADERS || '');
 export const SEATS = wholeNumber('SEATS', 1, 1);
 export const BUYERS = wholeNumber('BUYERS', SEATS + 20, SEATS + 1);
-// With a reset, round 0 only checks that reset, and round 2 has its rush at all seats that are left.
+// Round 0 checks the reset, with buyers who come one by one. Round 2 has its rush at all seats that are left.
 export const ROUND = wholeNumber('ROUND', 1, 0);
 // The buyers who send their purchase twice. Each needs two free seats, or a second ticket could not show.
 export const TWICE = wholeNumber('TWICE', SEATS < 6 ? Math.min(SEATS - 1, 1) : Math.min(5, Math.floor((SEATS - 1) / 2)), 0);
 export const COUNT_WAIT_S = wholeNumber('COUNT_WAIT', 2, 0);
 export const IS_QUEUED = __ENV.QUEUED === '1';
 export const { SOLD_TEXT, REFUSED_TEXT, COUNT_URL, VERDICT_FILE } = __ENV;
+export const SEAT_FIELDS = (__ENV.SEAT_FIELD ?? '').split(',').map((name) => name.trim()).filter(Boolean);
 export const TEMPLATE = [...URLS, BODY, JSON.stringify(HEADERS)].join(' ');
 
 if (!URLS.length || !URLS.every((url) => /^https?:\/\//.test(url))) {

@@ -1,6 +1,7 @@
 // Tells sales from refusals, in any language. It compares the shape of each answer with two examples: the first purchase,
 // which found a free seat, and the last one, which found none. The number of seats plays no part in this.
 import { isLost, isSuccess, valueAt } from './answer.js';
+import { isPartOfSeat } from './seats.js';
 import { REFUSED_TEXT } from './settings.js';
 
 /**
@@ -105,10 +106,17 @@ function withCodes(answers) {
     return values <= CODES_MAX && others.some((other) => valueAt(other, place) === valueAt(first, place));
   });
   const ids = places.filter((place) => Number(valueAt(first, place)) > 0 && !countsDown(alike, place));
+  // A hall has few rows, so a row behaves like a code. But only a value such as 0 or -1 can be a refusal.
+  const partsOfSeat = first.seats.length > 0 ? codes.filter(isPartOfSeat) : [];
+  /** @param {Shaped} answer @param {string} place */
+  function codeAt(answer, place) {
+    const value = valueAt(answer, place);
+    return partsOfSeat.includes(place) ? Number(value) <= 0 : value;
+  }
   return answers.map((answer) => {
     if (answer.shape !== first.shape) return answer;
     const missingIds = ids.filter((place) => Number(valueAt(answer, place)) <= 0);
-    return { ...answer, shape: `${answer.shape} ${codes.map((place) => valueAt(answer, place))} ${missingIds}` };
+    return { ...answer, shape: `${answer.shape} ${codes.map((place) => codeAt(answer, place))} ${missingIds}` };
   });
 }
 

@@ -2,6 +2,7 @@
 // count, the answers give a lowest and a highest number: "Oversold" must be true of the lowest, and "No oversell" of the highest.
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
+import { doubtAboutSeats, provenSharedSeat } from './seats.js';
 import { BUYERS, IS_QUEUED, REFUSED_TEXT, ROUND, SEATS, SOLD_TEXT, TEMPLATE, TWICE, setting } from './settings.js';
 import { hasSameCodes, lastOf } from './shapes.js';
 import { amount, oneLine } from './text.js';
@@ -14,18 +15,22 @@ import { buyersOf, ofKind, readTickets } from './tickets.js';
  * @typedef {{values: Record<string, number>, thresholds?: Record<string, {ok: boolean}>}} Metric
  * @typedef {{root_group: Group, metrics: Record<string, Metric>, meeting_points?: Meeting[]}} Summary
  * @typedef {{hasCount: boolean, hasNamedSeats: boolean}} Shop
- * @typedef {{least: number, most: number, secondTickets: number, sharedSeat?: number[], conflict?: string, doubt?: string}} Tickets
+ * @typedef {{least: number, most: number, secondTickets: number, sharedSeat?: {seat: string | number, buyers: number},
+ *   conflict?: string, doubt?: string}} Tickets
  * @typedef {ReturnType<typeof judge>} Verdict
  */
 
-const CHECK_SEATS = `Reset the stock, and check ${setting('SEATS')}.` +
+const CHECK_STOCK = __ENV.ROUND ? 'Check that the reset restores the seats and clears each cache. Also check' :
+  'Reset the stock, and check';
+const CHECK_SEATS = `${CHECK_STOCK} ${setting('SEATS')}.` +
   (TEMPLATE.includes('{buyer}') ? '' : ' If each user may buy only once, write {buyer} into the request.');
 const TELL_APART = `Name a text of a sale with ${setting('SOLD_TEXT', 'TEXT')}, or of a refusal with ${setting('REFUSED_TEXT', 'TEXT')}.`;
 
 /** @param {Summary} data @param {Shop} shop */
 export function judge(data, shop) {
   const notes = notesIn(data.root_group);
-  const { readings, isSoldOut } = readTickets(notes.flatMap(({ answer }) => answer ?? []));
+  const answers = notes.flatMap(({ answer }) => answer ?? []);
+  const { readings, isSoldOut } = readTickets(answers.filter(({ step }) => step !== 'return'));
   // A success proves no ticket if the shop decides later, or if it has given the last buyer the same answer.
   const neverRefuses = lastOf(readings)?.kind === 'sale';
   for (const answer of ofKind(readings, 'sale', 'second ticket', 'unclear repeat', 'unknown').filter(isSuccess)) {
@@ -64,17 +69,31 @@ export function judge(data, shop) {
     }
     if (!competitors && stopped) doubt ??= whyNoCompetition(stopped);
     if (!competitors || !haveMet) doubt ??= 'The buyers did not meet. If an earlier step takes the seat, give it the tag `together`.';
-    if (__ENV.ROUND && taken[0]?.step === 'rest') doubt ??= 'The first sale came after the rush. Is the reset late?';
+    if (__ENV.ROUND && taken[0]?.step === 'rest') {
+      doubt ??= 'The first sale came after the rush. Is the reset late? If not, use more seats.';
+    }
   }
 
   const isOversold = tickets.least > SEATS || Boolean(tickets.sharedSeat);
   const areRepeatsClear = count ? isExact : ofKind(early, 'unknown', 'order', 'unclear repeat', 'retried').length === 0;
   const countsOnce = !doubt || (isOversold && wasRepeated && areRepeatsClear);
+  const seatDoubt = hasSucceeded && doubtAboutSeatsIn(readings);
+  if (seatDoubt) doubt = doubt ? `${doubt}\n${seatDoubt}` : seatDoubt;
   return {
     ...tickets, readings, count, meetings, freeSeats, hasSucceeded, isOversold, isExact, countsOnce,
     competitors: haveMet ? competitors : 0,
     doubt: isOversold ? undefined : doubt,
+    remembersBuyers: notes.some((note) => note.remembersBuyers),
   };
+}
+
+/** @param {Reading[]} readings */
+function doubtAboutSeatsIn(readings) {
+  const sales = ofKind(readings, 'sale', 'second ticket');
+  const possible = [...sales, ...ofKind(readings, 'order', 'unknown').filter(isSuccess)];
+  // If these are more than the seats, some will get no ticket, and their answer may only repeat a wish.
+  const holders = buyersOf(possible) > SEATS ? sales : possible;
+  return doubtAboutSeats(sales, holders);
 }
 
 /**
@@ -128,7 +147,7 @@ function byCount({ before, after, secondTickets, isLate }, readings, early, shop
     else if (unclear.length) doubt = aboutUnknown(unclear);
     else doubt = 'See docs/your-service.md#count-the-tickets.';
   }
-  const sharedSeat = agrees ? sharedSeatOf(sales, shop) : undefined;
+  const sharedSeat = agrees ? provenSharedSeat(sales) ?? sharedSeatOf(sales, shop) : undefined;
   return { least: tickets, most: Math.max(tickets, sure), secondTickets, sharedSeat, conflict, doubt };
 }
 
@@ -143,7 +162,7 @@ function byAnswers(readings, isSoldOut, shop) {
     most: possible.length,
     // If the shop is sold out with fewer buyers than seats, the repeats have taken the others.
     secondTickets: doubt ? ofKind(readings, 'second ticket').length : possible.length - buyersOf(possible),
-    sharedSeat: sharedSeatOf(sure, shop),
+    sharedSeat: provenSharedSeat(sure) ?? sharedSeatOf(sure, shop),
     doubt,
   };
 }
@@ -171,7 +190,7 @@ function whyNoSuccess(readings) {
   if (readings.every(({ status }) => !status)) return 'The shop did not answer. Check the URL, and that each instance runs.';
   const login = first.reason === 'login' ? `It asks for a login. If that page is a sale, add ${setting('SOLD_TEXT', 'TEXT')}.\n` : '';
   return `No purchase succeeded. To buyer ${first.buyer.number}, the shop answered:\n${oneLine(first.text, 500)}\n${login}` +
-    (isLost(first) ? aboutUnknown(readings) : `${__ENV.ROUND ? 'Check the reset,' : 'Reset the stock, and check'} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
+    (isLost(first) ? aboutUnknown(readings) : `${CHECK_STOCK} the URL, ${setting('BODY')} and ${setting('HEADERS')}. ` +
       'For a login or a cart, see `loadtest race --init`.');
 }
 
@@ -188,9 +207,10 @@ function aboutUnknown(readings) {
   return lost ? `${amount(lost, 'purchase')} got no clear answer, and may have a ticket.` : `Some answers are unclear. ${TELL_APART}`;
 }
 
-/** Returns a named seat that several of these answers are for, and their number. @param {Reading[]} sales @param {Shop} shop */
+/** Returns a seat that the buyers of several answers have chosen. @param {Reading[]} sales @param {Shop} shop */
 function sharedSeatOf(sales, { hasNamedSeats }) {
   const seats = sales.map(({ buyer }) => buyer.seat).sort((a, b) => a - b);
   const shared = seats.find((seat, at) => seat === seats[at + 1]);
-  return hasNamedSeats && shared ? [shared, seats.filter((seat) => seat === shared).length] : undefined;
+  if (!hasNamedSeats || !shared) return undefined;
+  return { seat: shared, buyers: seats.filter((seat) => seat === shared).length };
 }

@@ -171,6 +171,11 @@ pub struct RaceArgs {
     #[arg(long, env = "LOADTEST_RACE_REFUSED_TEXT", value_name = "TEXT", allow_negative_numbers = true)]
     pub refused_text: Option<String>,
 
+    /// The JSON field in which a sale names its seat, such as ticket.seat, or several, such as row,seat. Two
+    /// buyers with the same value are then an oversell. `none` compares no seats
+    #[arg(long, env = "LOADTEST_RACE_SEAT_FIELD", value_name = "FIELD")]
+    pub seat_field: Option<String>,
+
     /// Write a short script to which you can add steps, and the folder `race` that it imports; buy nothing [default: own-shop.js]
     #[arg(long, env = "LOADTEST_RACE_INIT", value_name = "FILE", conflicts_with = "script")]
     #[arg(num_args = 0..=1, default_missing_value = "own-shop.js")]

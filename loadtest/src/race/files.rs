@@ -7,6 +7,8 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use kit_output::errln;
 
+use crate::cli::RaceArgs;
+
 const SCRIPT: &str = include_str!("../../scripts/own-shop.js");
 const MODULES: &[(&str, &str)] = &[
     ("answer.js", include_str!("../../scripts/race/answer.js")),
@@ -15,6 +17,7 @@ const MODULES: &[(&str, &str)] = &[
     ("notes.js", include_str!("../../scripts/race/notes.js")),
     ("report.js", include_str!("../../scripts/race/report.js")),
     ("run.js", include_str!("../../scripts/race/run.js")),
+    ("seats.js", include_str!("../../scripts/race/seats.js")),
     ("settings.js", include_str!("../../scripts/race/settings.js")),
     ("shapes.js", include_str!("../../scripts/race/shapes.js")),
     ("text.js", include_str!("../../scripts/race/text.js")),
@@ -40,7 +43,7 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
 }
 
 /// Refuses another k6 script before it buys anything, and one that would ignore a flag. Warns of other rules.
-pub(super) fn check(script: &Path, needs_count: bool, needs_rounds: bool) -> anyhow::Result<()> {
+pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     let name = script.display();
     ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
     let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
@@ -51,16 +54,18 @@ pub(super) fn check(script: &Path, needs_count: bool, needs_rounds: bool) -> any
         has_modules || text.contains(super::VERDICT_FILE),
         "--script: {name} is not from --init; run it with `loadtest run`"
     );
-    ensure!(
-        has_modules || !needs_count,
-        "--script: {name} is too old for a count; copy its object `shop` into a new file from --init"
-    );
-    let knows_rounds =
-        fs::read_to_string(folder.join("settings.js")).is_ok_and(|text| text.contains(super::ROUND));
-    ensure!(
-        (has_modules && knows_rounds) || !needs_rounds,
-        "--script: {name} is too old for --rounds and --reset; copy its object `shop` into a new file from --init"
-    );
+    let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
+    let features = [
+        ("a count", args.count.is_some() || args.count_command.is_some(), true),
+        ("--rounds and --reset", super::has_rounds(args), settings.contains(super::ROUND)),
+        ("--seat-field", args.seat_field.is_some(), settings.contains("SEAT_FIELD")),
+    ];
+    for (feature, is_needed, is_in_modules) in features {
+        ensure!(
+            (has_modules && is_in_modules) || !is_needed,
+            "--script: {name} is too old for {feature}; copy its object `shop` into a new file from --init"
+        );
+    }
     if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(
             "Warning: {name} does not use the rules of this release, so it may pass a shop that they would not. \

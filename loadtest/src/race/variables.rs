@@ -34,6 +34,7 @@ pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
         ("TWICE", number(args.twice)),
         ("SOLD_TEXT", args.sold_text.clone()),
         ("REFUSED_TEXT", args.refused_text.clone()),
+        ("SEAT_FIELD", args.seat_field.clone()),
         ("COUNT_URL", count.transpose()?),
         ("COUNT_WAIT", number(args.count_wait)),
         ("QUEUED", args.queued.then(|| "1".to_owned())),

@@ -118,6 +118,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "--count /sold?secret",
         "--script old.js --count-command true",
         "--script old.js --reset-command true",
+        "--script old.js --seat-field seat",
         "--rounds 2",
         "--reset /reset?secret",
         "--twice 2 --reset-command true",

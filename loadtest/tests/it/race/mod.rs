@@ -7,6 +7,7 @@ mod flags;
 mod last_seat;
 mod passes;
 mod rounds;
+mod seats;
 pub(crate) mod shop;
 mod verdicts;
 mod workers;

@@ -37,6 +37,28 @@ async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
 }
 
 #[tokio::test]
+async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds() {
+    let shop = Shop::start(Plan { write: Write::Cached, ..SAFE }).await;
+    let count = ["--count=SHOP/count", "--count-wait=0"];
+    for flags in [count.to_vec(), [&count[..], &ROUNDS].concat()] {
+        let (exit, text) = shop.race(&flags, "/".as_ref()).await;
+        let verdict = format!("Oversold: your shop sold {} tickets for 4", shop.sold());
+        assert!(exit == 1 && text.contains(&verdict), "{text}");
+        assert_eq!(text.contains("make sure that the reset leaves no more"), flags != count, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_reset_works() {
+    for_each_at_once([(SAFE, 0), (Plan { workers: 8, ..RACY }, 1)], async |(plan, status)| {
+        let shop = Shop::start(Plan { remembers_buyers: true, ..plan }).await;
+        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert_eq!(exit, status, "{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let cases = [
         (Reset::DoesNothing, 2, "No purchase succeeded"),
@@ -49,7 +71,8 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
     for_each_at_once(cases, async |(reset, status, words)| {
         for &seats in sizes {
-            let shop = Shop::start(Plan { reset, seats, ..SAFE }).await;
+            let remembers_buyers = reset == Reset::KeepsTickets;
+            let shop = Shop::start(Plan { reset, seats, remembers_buyers, ..SAFE }).await;
             let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
             assert!(
                 exit == status && text.contains(words) && !text.contains("Oversold"),
@@ -62,7 +85,8 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
 
 #[tokio::test]
 async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one() {
-    let shop = Shop::start(Plan { reset: Reset::KeepsTickets, seats: 1, ..SAFE }).await;
+    let shop =
+        Shop::start(Plan { reset: Reset::KeepsTickets, remembers_buyers: true, seats: 1, ..SAFE }).await;
     let (exit, text) = shop.race(&[ROUNDS[1], "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
     assert!(exit == 2 && text.contains("Round 1 of 1") && text.contains("1 ticket, but 2 sales"), "{text}");
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -110,6 +110,8 @@ pub(crate) struct Traits {
     pub(crate) ids: Ids,
     /// A member that has a new value in each JSON answer.
     pub(crate) noise: Option<&'static str>,
+    /// Whether a sale in JSON names its own seat, and a row, a price and a quantity that all sales share.
+    pub(crate) has_details: bool,
     pub(crate) refusal: Refusal,
     pub(crate) trouble: Trouble,
     pub(crate) rows: Rows,
@@ -125,6 +127,7 @@ pub(crate) const CORRECT: Traits = Traits {
     keys: Keys::Replays,
     ids: Ids::Plain,
     noise: None,
+    has_details: false,
     refusal: Refusal::Status(409),
     trouble: Trouble::None,
     rows: Rows::Tickets,
@@ -177,7 +180,8 @@ pub(crate) struct Shop {
     previous_rows: AtomicUsize,
     pair: Barrier,
     /// The size of the crowd, and the barrier for the other buyers.
-    groups: OnceLock<(usize, Barrier)>,
+    groups: Mutex<Option<Arc<(usize, Barrier)>>>,
+    resets: AtomicUsize,
 }
 
 enum Outcome {
@@ -204,12 +208,14 @@ impl Shop {
             previous_rows,
             pair: Barrier::new(2),
             groups,
+            resets: AtomicUsize::new(0),
         });
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{seat}", any(answer))
             .route("/login/{user}", any(login))
             .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.rows()).to_string()))
+            .route("/reset", any(async |State(shop): State<Arc<Self>>| shop.reset()))
             .route("/stock", get(stock))
             .route("/orders/{id}", get(async || page("Thank you")))
             .route("/basket", get(async move || page(&traits.words_of_refusal())));
@@ -228,6 +234,19 @@ impl Shop {
     /// Whether any buyer has received the answer of a sale.
     pub(crate) fn has_confirmed(&self) -> bool {
         self.has_confirmed.load(Ordering::Relaxed)
+    }
+
+    fn reset(&self) {
+        self.requests.lock().unwrap().clear();
+        self.tickets.lock().unwrap().clear();
+        *self.groups.lock().unwrap() = None;
+        self.previous_rows.store(0, Ordering::Relaxed);
+        self.resets.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// In round 0, all buyers come one by one. Round 2 has no crowd. A run without a reset is like round 1.
+    fn round(&self) -> usize {
+        self.resets.load(Ordering::Relaxed).checked_sub(1).unwrap_or(1)
     }
 
     fn rows(&self) -> usize {
@@ -283,17 +302,19 @@ impl Shop {
     /// Returns the place of a buyer in the rush, from 1. It is 0 for a buyer of the crowd, and `None` for a lone one.
     fn place(&self, buyer: usize) -> Option<usize> {
         let number = buyer.saturating_sub(self.traits.twice());
-        (1..=self.traits.buyers()).contains(&number).then(|| number.saturating_sub(self.groups().0))
+        let is_in_group = self.round() > 0 && (1..=self.traits.buyers()).contains(&number);
+        is_in_group.then(|| number.saturating_sub(self.groups().0))
     }
 
     /// The first request of the crowd or the rush calls this, when the earlier buyers are known.
-    fn groups(&self) -> &(usize, Barrier) {
-        self.groups.get_or_init(|| {
+    fn groups(&self) -> Arc<(usize, Barrier)> {
+        let mut groups = self.groups.lock().unwrap();
+        Arc::clone(groups.get_or_insert_with(|| {
             let buyers: HashSet<_> =
                 self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
-            let crowd = self.traits.seats.saturating_sub(buyers.len());
-            (crowd, Barrier::new(self.traits.buyers() - crowd))
-        })
+            let crowd = if self.round() == 2 { 0 } else { self.traits.seats.saturating_sub(buyers.len()) };
+            Arc::new((crowd, Barrier::new(self.traits.buyers() - crowd)))
+        }))
     }
 
     fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
@@ -305,7 +326,7 @@ impl Shop {
         let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let (found_before, had_seat) = (find(), self.has_seat(request.seat));
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
-        let is_in_pair = attempt <= 2 && self.traits.clicks_twice(request.buyer);
+        let is_in_pair = self.round() > 0 && attempt <= 2 && self.traits.clicks_twice(request.buyer);
         if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
             self.groups().1.wait().await;
         } else if is_in_pair && trouble != Trouble::LimitsRate {
@@ -336,7 +357,7 @@ impl Shop {
 
     fn sale(&self, status: u16, id: usize, request: &Request) -> Response {
         self.has_confirmed.store(true, Ordering::Relaxed);
-        let body = match self.traits.ids {
+        let mut body = match self.traits.ids {
             Ids::Plain => json!({ "id": id, "sold_out": false }),
             Ids::BesideProduct => json!({ "product": { "id": "p1" }, "order": { "id": id } }),
             Ids::Huge => json!({ "ticketId": (1_u64 << 60) + id as u64 }),
@@ -355,6 +376,10 @@ impl Shop {
             Ids::Page => return Redirect::to(&format!("/orders/{id}")).into_response(),
             Ids::Nothing => return StatusCode::NO_CONTENT.into_response(),
         };
+        if self.traits.has_details {
+            let seat = if self.traits.has_named_seats { request.seat } else { id };
+            body["details"] = json!({ "seat": seat, "row": 3, "price_per_seat": 49, "seats": 1 });
+        }
         self.json(status, body)
     }
 

@@ -3,6 +3,7 @@
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::process::Command;
 
 use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, Stock, Traits, Trouble};
 use crate::{command, for_each_at_once, run};
@@ -59,15 +60,14 @@ fn generate(seed: u64) -> Traits {
         noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(random).unwrap(),
         refusal: *refusals.choose(random).unwrap(),
         trouble: if random.random_bool(0.4) { *troubles.choose(random).unwrap() } else { Trouble::None },
+        has_details: false,
         rows: Rows::Tickets,
         sale_status: *[200, 201].choose(random).unwrap(),
         language: seed,
     }
 }
 
-/// Returns the exit status and the output, after it has checked that both are true.
-pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
-    let shop = Shop::start(traits).await;
+fn command_for(shop: &Shop, traits: Traits, has_count: bool) -> Command {
     let mut command = command(&format!("race {}", shop.flags()), "/".as_ref());
     if has_count {
         command.args(["--count", &format!("{}/count", shop.origin), "--count-wait=0"]);
@@ -77,7 +77,13 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
         // Without the text, these are retried for seconds, and a 500 may hide a ticket.
         command.args(["--refused-text", &traits.words_of_refusal()]);
     }
-    let (status, text) = run(&mut command).await;
+    command
+}
+
+/// Returns the exit status and the output, after it has checked that both are true.
+pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
+    let shop = Shop::start(traits).await;
+    let (status, text) = run(&mut command_for(&shop, traits, has_count)).await;
     let suggests_count = text.contains("counted answers") && text.contains("--count-command");
     assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{traits:?}\n{text}");
     let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
@@ -109,7 +115,10 @@ pub(super) async fn race(traits: Traits, has_count: bool) -> (i32, String) {
 
 /// `RACE_SEEDS=100..500` tries other shops.
 fn seeds() -> std::ops::Range<u64> {
-    let usual = if thorough::enabled!() { "0..80" } else { "0..12" };
+    seeds_or(if thorough::enabled!() { "0..80" } else { "0..12" })
+}
+
+fn seeds_or(usual: &str) -> std::ops::Range<u64> {
     let seeds = std::env::var("RACE_SEEDS").unwrap_or(usual.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     first.parse().unwrap()..end.parse().unwrap()
@@ -174,6 +183,49 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
             _ => status == 0 || !is_right,
         };
         assert!(is_expected, "seed {seed}: {traits:?}\n{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
+    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..4" }), async |seed| {
+        let mut traits = Traits { has_details: true, ..generate(seed) };
+        match seed % 4 {
+            0 => traits = Traits { stock: Stock::Correct, keys: Keys::Replays, ..traits },
+            1 => traits.stock = Stock::OneTooMany,
+            _ => {}
+        }
+        let has_count = seed % 3 == 0 || traits.trouble == Trouble::Queues;
+        let shop = Shop::start(traits).await;
+        let mut command = command_for(&shop, traits, has_count);
+        let (status_of_one, one) = run(&mut command).await;
+        let (status, rounds) =
+            run(command.args(["--rounds=2", &format!("--reset={}/reset", shop.origin)])).await;
+
+        let all = format!("seed {seed}: {traits:?}\n{one}\n{rounds}");
+        if one.contains("\nOversold: ") {
+            assert!(rounds.contains("\nOversold: "), "{all}");
+        } else if rounds.contains("\nOversold: ") {
+            assert!(shop.is_oversold(), "{all}");
+        } else if traits.seats == 1 && traits.trouble == Trouble::Optimistic {
+            // It refuses all buyers of the rush before its first sale, as it would after a late reset.
+            assert!(status == status_of_one || rounds.contains("use more seats"), "{all}");
+        } else if traits.stock == Stock::Correct {
+            assert_eq!(status, status_of_one, "{all}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
+    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..4" }), async |seed| {
+        let safe = Traits { stock: Stock::Correct, keys: Keys::Replays, ..generate(seed) };
+        let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
+        let (status, text) = race(Traits { has_details: true, ..safe }, has_count).await;
+        // Some shops lose so many answers that they cannot pass in any case.
+        assert!(status == 0 || race(safe, has_count).await.0 != 0, "seed {seed}: {safe:?}\n{text}");
     })
     .await;
 }

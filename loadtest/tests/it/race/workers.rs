@@ -24,6 +24,8 @@ pub(super) enum Write {
     LosesUpdates,
     /// It checks again only if it has read the last seat.
     GuardsLastSeat,
+    /// It reads the stock from a cache, which only a reset renews.
+    Cached,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -31,7 +33,7 @@ pub(super) enum Reset {
     Works,
     DoesNothing,
     AddsSeats,
-    /// It restores the stock, but each buyer with an earlier ticket gets that one again.
+    /// It restores the stock, but deletes no ticket.
     KeepsTickets,
     /// From the second call on, it works only when the buyers of the rush have been refused.
     Late,
@@ -48,6 +50,8 @@ pub(super) struct Plan {
     pub(super) has_named_seats: bool,
     /// It answers 202 at once, and the workers decide later.
     pub(super) has_queue: bool,
+    /// A buyer who has a ticket gets that one again, also with a new key.
+    pub(super) remembers_buyers: bool,
     pub(super) reset: Reset,
 }
 
@@ -58,6 +62,7 @@ pub(super) const RACY: Plan = Plan {
     race: Duration::from_millis(200),
     has_named_seats: false,
     has_queue: false,
+    remembers_buyers: false,
     reset: Reset::Works,
 };
 
@@ -128,14 +133,14 @@ impl Shop {
     /// Returns the id of the ticket.
     async fn buy(&self, owner: String, seat: usize) -> Option<usize> {
         let _worker = self.workers.acquire().await.unwrap();
-        let read = self.free(seat);
+        let read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
         if read > 0 {
             tokio::time::sleep(self.plan.race).await;
         }
         // The test has one thread, so the rest is atomic.
         let free = self.free(seat);
         let sells = match self.plan.write {
-            Write::Unchecked => true,
+            Write::Unchecked | Write::Cached => true,
             Write::Atomic | Write::LosesUpdates => free > 0,
             Write::Optimistic => free == read,
             Write::GuardsLastSeat => read > 1 || free > 0,
@@ -157,7 +162,7 @@ async fn answer(
     _body: String,
 ) -> Response {
     let key = headers["idempotency-key"].to_str().unwrap().to_owned();
-    let owner = if shop.plan.reset == Reset::KeepsTickets { buyer } else { key };
+    let owner = if shop.plan.remembers_buyers { buyer } else { key };
     if shop.plan.has_queue {
         tokio::spawn(async move { shop.buy(owner, seat).await });
         return StatusCode::ACCEPTED.into_response();

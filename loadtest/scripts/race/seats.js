@@ -1,0 +1,158 @@
+// Finds one seat in the answers of several buyers. A shop can sell the right number of tickets, and still
+// give two of them the same seat.
+//
+// Equal values prove an oversell only if the user has named the field, because seat 2 may exist in each row.
+// A field that only has the name of a seat prevents a pass. Other fields, such as a price, are not compared.
+import { SEAT_FIELDS, setting } from './settings.js';
+import { oneLine } from './text.js';
+
+/**
+ * @typedef {{field: string, seat: string, mayBeQuantity?: boolean}[]} Seats the ways to read an answer's seat
+ * @typedef {{buyer: {number: number}, seats: Seats}} Sale
+ * @typedef {{field: string, seat: string, buyers: number}} SharedSeat
+ * @typedef {{path: string, value: unknown}} Field
+ */
+
+/** A name with one of these words says something about seats, but not which seat a buyer has. */
+const OTHER_WORDS = ['amount', 'available', 'capacity', 'category', 'class', 'cost', 'count', 'fee', 'free',
+  'left', 'max', 'next', 'per', 'price', 'quantity', 'remaining', 'sold', 'status', 'taken', 'total', 'type'];
+/** The end of a name that certainly means one seat, as in `assigned_seat`, `seatNo` and `seats[].id`. */
+const ONE_SEAT = /\bseat(s item)?( (code|id|label|no|nr|number)(s? item)?)?$/;
+const IS_SWITCHED_OFF = SEAT_FIELDS.join() === 'none';
+const IS_NAMED = SEAT_FIELDS.length > 0 && !IS_SWITCHED_OFF;
+
+/** @param {unknown} json the body of an answer @returns {Seats} */
+export function seatsIn(json) {
+  if (IS_SWITCHED_OFF) return [];
+  const fields = fieldsOf(json, '');
+  if (IS_NAMED) {
+    const values = SEAT_FIELDS.map((name) => valueOf(name, fields));
+    return values.every(Boolean) ? [{ field: SEAT_FIELDS.join(), seat: values.join(', ') }] : [];
+  }
+  const parts = fields.filter(({ path, value }) => typeof value === 'string' && isAboutSeat(path));
+  const certain = parts.filter(({ path }) => ONE_SEAT.test(wordsOf(path).join(' ')));
+  if (certain.length > 0) return certain.map((field) => seatOf([field]));
+  // Other names count together, such as `seat_row` and `seat_column`.
+  return parts.length > 0 ? [{ ...seatOf(parts), mayBeQuantity: true }] : [];
+}
+
+/** Whether a field of an answer with a seat helps to name that seat. @param {string} path */
+export function isPartOfSeat(path) {
+  const name = ` ${wordsOf(path).join(' ')}`;
+  const isEnd = (/** @type {string} */ field) => name.endsWith(` ${wordsOf(nameOf(field)).join(' ')}`);
+  return isAboutSeat(path) || ['row', ...SEAT_FIELDS].some(isEnd);
+}
+
+/** Says what a pass has shown about the seats. @param {Sale[]} sales */
+export function aboutComparedSeats(sales) {
+  const [first] = comparableSeats(sales);
+  return first ? `No two buyers got the same "${oneLine(first.field, 48)}".` :
+    `Seat numbers were not compared. If your answers have one, add ${setting('SEAT_FIELD')}.`;
+}
+
+/** Returns a seat that was certainly sold to several buyers. @param {Sale[]} sales */
+export function provenSharedSeat(sales) {
+  return IS_NAMED ? mostSharedSeat(sales) : undefined;
+}
+
+/**
+ * Says why the seats of these answers allow no pass, and which flag decides it.
+ * @param {Sale[]} sales the answers that certainly have a ticket
+ * @param {Sale[]} possible these, and the answers that may have one
+ */
+export function doubtAboutSeats(sales, possible) {
+  const shared = mostSharedSeat(possible);
+  if (shared) return aboutSharedSeat(shared);
+  const lacksSeat = (/** @type {Sale} */ sale) => sale.seats.length === 0;
+  if (IS_NAMED && (sales.some(lacksSeat) || possible.every(lacksSeat))) {
+    return `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not name one value in the JSON of each sale. ` +
+      'Check that each of these fields exists, and write its whole path, such as ticket.seat.';
+  }
+  return undefined;
+}
+
+/** @param {SharedSeat} shared */
+function aboutSharedSeat({ field, seat, buyers }) {
+  const finding = `${buyers} buyers got the same seat: "${oneLine(field, 60)}" is ${seat} in their answers.`;
+  if (IS_NAMED) {
+    return `${finding} If these are sales, name a text of theirs with ${setting('SOLD_TEXT', 'TEXT')}.`;
+  }
+  // The name comes from the shop, and the user may paste it into a shell.
+  const name = field.replace(/[^\w.,]+/g, '_');
+  return [
+    finding,
+    `If that alone names a seat, add ${setting('SEAT_FIELD', name)}`,
+    `If it also needs a field such as row, add ${setting('SEAT_FIELD', `row,${name}`)}`,
+    `If your seats have no numbers, add ${setting('SEAT_FIELD', 'none')}`,
+  ].join('\n');
+}
+
+/** A buyer who repeats a purchase counts once. @param {Sale[]} sales */
+function mostSharedSeat(sales) {
+  /** @type {Map<string, Set<number>>} */
+  const buyersOfSeats = new Map();
+  /** @type {SharedSeat | undefined} */
+  let most;
+  for (const { buyer, field, seat } of comparableSeats(sales)) {
+    const key = `${field}=${seat}`;
+    const buyers = buyersOfSeats.get(key) ?? new Set();
+    buyers.add(buyer.number);
+    buyersOfSeats.set(key, buyers);
+    if (buyers.size > (most?.buyers ?? 1)) most = { field, seat: oneLine(seat, 40), buyers: buyers.size };
+  }
+  return most;
+}
+
+/** A field such as `seats` is a quantity if all buyers have the same value. @param {Sale[]} sales */
+function comparableSeats(sales) {
+  const all = sales.flatMap(({ buyer, seats }) => seats.map((seat) => ({ ...seat, buyer })));
+  const isQuantity = all.every(({ seat, mayBeQuantity }) => mayBeQuantity && seat === all[0].seat);
+  return isQuantity ? [] : all;
+}
+
+/** @param {Field[]} fields */
+function seatOf(fields) {
+  const names = fields.map(({ path }) => nameOf(path));
+  return { field: names.join(), seat: fields.map(({ value }) => value).join(', ') };
+}
+
+/** @param {string} path */
+function isAboutSeat(path) {
+  if (!/seat/i.test(path)) return false;
+  return !wordsOf(path).some((word) => OTHER_WORDS.includes(word));
+}
+
+/** Splits `.seats[].rowNo` into seats, item, row and no. @param {string} path @returns {string[]} */
+function wordsOf(path) {
+  const spaced = path.replaceAll('[]', ' item ').replace(/([a-z])([A-Z])/g, '$1 $2');
+  return spaced.toLowerCase().match(/\p{L}+/gu) ?? [];
+}
+
+/**
+ * Lists the texts, numbers and objects with their paths, such as `.tickets[].seat`. A purchase is for one
+ * seat, so a longer list is something else, such as a plan of the hall.
+ * @param {unknown} value @param {string} path @returns {Field[]}
+ */
+function fieldsOf(value, path) {
+  if (!value || value === true) return [];
+  if (Array.isArray(value)) return value.length === 1 ? fieldsOf(value[0], `${path}[]`) : [];
+  const members = typeof value === 'object' ? Object.entries(value) : [];
+  return [{ path, value }, ...members.flatMap(([name, member]) => fieldsOf(member, `${path}.${name}`))];
+}
+
+/**
+ * Finds a field by its path, or by an end that no other path has.
+ * @param {string} name @param {Field[]} fields
+ */
+function valueOf(name, fields) {
+  let found = fields.filter(({ path }) => nameOf(path) === nameOf(name));
+  if (found.length === 0) found = fields.filter(({ path }) => nameOf(path).endsWith(`.${nameOf(name)}`));
+  if (found.length !== 1) return undefined;
+  const { value } = found[0];
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}
+
+/** Turns `tickets[0].seat` and `#tickets.0.seat` into `tickets.seat`. @param {string} path */
+function nameOf(path) {
+  return path.replace(/\[0?]|\.0\b/g, '').replace(/^[#$.]+/, '').replace(/[ -]+/g, '_');
+}

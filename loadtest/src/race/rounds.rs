@@ -1,0 +1,89 @@
+//! `--rounds`: resets the shop and repeats the test, until a round does not pass.
+//!
+//! A round is a reset and one run, so it proves whatever one run proves. Before the rounds, a *check* buys
+//! the seats one by one. If it gets too many, the cause is not a race: the reset has left too many seats, or
+//! the shop oversells anyway, as one with a cached stock does. A client cannot tell these two apart, so the
+//! output names both, and the shop cannot pass.
+
+use kit_output::outln;
+use tokio::process::Command;
+
+use super::reset::Reset;
+use super::{Outcome, ROUND, Verdict, run_once};
+use crate::cli::RaceArgs;
+
+/// The number by which the script recognises the check.
+const CHECK: u32 = 0;
+
+const MAY_KEEP_TICKETS: &str = "\
+Unknown: the check of the reset has failed, so no round was run.
+Your shop shows a buyer an earlier ticket again, so a ticket that the reset has
+kept would look like a sale. Let the reset delete the tickets, or add --count.";
+
+const OVERSOLD_ONLY_IN_CHECK: &str = "\
+Unknown: the check of the reset has failed, although no round found an oversell.
+Perhaps the reset adds to the free seats. It must set them to --seats.";
+
+const OVERSOLD_WITHOUT_RACE: &str = "\
+First make sure that the reset leaves no more free seats than --seats says:
+before the rounds, even buyers who came one by one got too many tickets, or the
+same seat. If the reset is right, the shop oversells without a race, for example
+because it caches its stock.";
+
+const RESET_IS_UNCONFIRMED: &str = "\
+The check of the reset gave no clear result. So make sure that the reset leaves
+exactly as many free seats as --seats says.";
+
+/// Returns the outcome of the first round that does not pass, or of the last one.
+pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
+    let reset = Reset::of(args)?;
+    if reset.is_none() {
+        command.env("NEEDS_RESET", "1");
+    }
+    let mut run_round = async |round: u32| {
+        if let Some(reset) = &reset {
+            reset.run().await?;
+        }
+        run_once(args, command.env(ROUND, round.to_string())).await
+    };
+
+    // 1. Check the reset.
+    let check = run_round(CHECK).await?;
+    if check.remembers_buyers {
+        // The same buyers come again. If they still have their tickets, the seats go to further buyers.
+        let second_check = run_round(CHECK).await?;
+        if second_check.verdict != Verdict::Pass {
+            return Ok(unknown(second_check, MAY_KEEP_TICKETS));
+        }
+    }
+    if check.verdict == Verdict::Pass {
+        outln!("Before the rounds, buyers who came one by one got the right number of seats.");
+    }
+
+    // 2. Run the rounds.
+    let mut round = 1;
+    let mut last = run_round(round).await?;
+    while last.verdict == Verdict::Pass && round < args.rounds {
+        outln!("Round {round} of {}: no oversell.", args.rounds);
+        round += 1;
+        last = run_round(round).await?;
+    }
+    last.report = format!("Round {round} of {}:\n\n{}", args.rounds, last.report);
+
+    // 3. Add what the check has shown. A round that passes has itself sold the right number of seats.
+    Ok(match (check.verdict, last.verdict) {
+        (Verdict::Fail, Verdict::Pass) => unknown(check, OVERSOLD_ONLY_IN_CHECK),
+        (Verdict::Fail, _) => with_remark(last, OVERSOLD_WITHOUT_RACE),
+        (Verdict::Unknown, Verdict::Fail) => with_remark(last, RESET_IS_UNCONFIRMED),
+        _ => last,
+    })
+}
+
+fn unknown(check: Outcome, reason: &str) -> Outcome {
+    let report = format!("The check of the reset:\n\n{}\n{reason}\n", check.report);
+    Outcome { verdict: Verdict::Unknown, report, ..check }
+}
+
+fn with_remark(round: Outcome, remark: &str) -> Outcome {
+    Outcome { report: format!("{}\n{remark}\n", round.report), ..round }
+}
