@@ -1,10 +1,11 @@
-"""Reads the code blocks, remedies and replacements from docs/strategies.md, so that the tests run what people copy."""
+"""Reads the code blocks, remedies and replacements from the manual, so that the tests run what people copy."""
 
 import re
 from pathlib import Path
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/strategies.md").read_text()
-SECTIONS = PAGE.split("\n### With an ORM\n")[1].split("\n## ")[0]
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+SECTIONS = (DOCS / "reference/sql.md").read_text()
+PAGE = (DOCS / "strategies.md").read_text() + SECTIONS
 PROSE = " ".join(re.sub(r"^```.*?^```", "", SECTIONS, flags=re.S | re.M).split())
 
 
@@ -14,7 +15,7 @@ def block(name):
 
 
 def mentions(words: str) -> bool:
-    """Looks at the whole page, and `says` only at the sections about other libraries and databases."""
+    """Looks at both pages, and `says` only at the one about other libraries and databases."""
     return words in " ".join(PAGE.split())
 
 

@@ -8,7 +8,7 @@ from databases import DEADLINE_S
 
 
 class Shop:
-    """One instance of the shop, with one connection. Its gateway accepts each card except that of the buyer `poor`, unless it is down."""
+    """One instance of the shop, with one connection. Its gateway declines the buyer `poor`, and answers 400 for `unknown`."""
 
     def __init__(self, db, as_in_manual=True):
         self.db, self.connection = db, db.connect(as_in_manual)
@@ -76,10 +76,14 @@ class Shop:
         return "taken"
 
     def pay(self, id, cart):
-        select, update = self.recipe("pay")
-        if (rows := self.run(select, id=id).rows) and not self.is_gateway_down:
+        count_try, select, update = self.recipe("pay")
+        if self.run(count_try, id=id).changed and not self.is_gateway_down:
+            rows = self.run(select, id=id).rows
             if rows == [("poor", 100)]:
                 self.release(id, cart, "reserved", "declined")
+            elif rows == [("unknown", 100)]:
+                self.run(*self.recipe("rejected"), id=id)
+                self.release(id, cart, first_update=self.recipe("invalid")[0])
             else:
                 self.gateway_keys.add(id)
                 self.run(update, id=id, charge_id="charge-1")
@@ -88,10 +92,10 @@ class Shop:
     def status(self, id):
         return self.run("select status from purchase where id = $id", id=id).rows[0][0]
 
-    def release(self, id, cart, old="paid", new="cancelled"):
+    def release(self, id, cart, old="paid", new="cancelled", first_update=None):
         begin, change_status, update, free, delete, commit = self.recipe("cancel")
         self.run(begin)
-        if not self.run(change_status.replace("paid", old).replace("cancelled", new), id=id).changed:
+        if not self.run(first_update or change_status.replace("paid", old).replace("cancelled", new), id=id).changed:
             self.run("rollback")
             return "unchanged"
         for event_id, quantity in sorted(cart.items()):

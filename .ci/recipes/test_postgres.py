@@ -31,6 +31,13 @@ def test_psycopg_saves_the_payment_only_with_autocommit(db: Database, options: d
     assert (answer, db.column("select status from purchase")) == ("paid", [stored])
 
 
+def test_psycopg_refuses_a_whole_block_with_values(db: Database) -> None:
+    assert manual.mentions("send the statements of a block one at a time")
+    shop = Shop(db).create({1: 1})
+    with pytest.raises(psycopg.errors.SyntaxError, match="multiple commands"):
+        shop.run(manual.block("add"), event_id=1, first=2, last=3)
+
+
 @pytest.fixture
 def user(db: Database) -> Iterator[str]:
     """Stands for the user `shop`. Users belong to the whole server, so each test needs its own name."""
@@ -78,7 +85,7 @@ def test_seats_with_wrong_numbers_change_nothing(db: Database) -> None:
 def test_each_statement_can_be_prepared_without_the_types_of_its_values(db: Database) -> None:
     """Drivers such as node-postgres leave the types to PostgreSQL."""
     shop = Shop(db).create({})
-    for name in ["open", "add", "save", "take", "refuse", "pay", "cancel", "refund", "webhook", "row"]:
+    for name in ["open", "add", "save", "take", "refuse", "pay", "rejected", "invalid", "cancel", "refund", "webhook", "row"]:
         for statement in shop.recipe(name):
             numbers = itertools.count(1)
             sql = re.sub(r"\$\w+", lambda _, numbers=numbers: f"${next(numbers)}", statement)

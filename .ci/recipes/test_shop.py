@@ -82,6 +82,14 @@ def test_a_declined_card_frees_the_seat(db):
     assert [shop.buy(buyer, "k", {1: 1}) for buyer in ("poor", "ana")] == ["declined", "paid"]
 
 
+def test_an_unknown_card_frees_the_seat_unless_another_try_may_have_charged(db):
+    shop = Shop(db).create({1: 1})
+    assert (shop.buy("unknown", "k", {1: 1}), stock(db)) == ("declined", [(1, 0)])
+    for is_down in (True, False):
+        shop.is_gateway_down = is_down
+        assert (shop.buy("unknown", "k2", {1: 1}), stock(db)) == ("reserved", [(0, 1)])
+
+
 def test_a_double_cancellation_frees_and_refunds_once(db):
     a, b = two_instances(db, {1: 2})
     cart = {1: 1}

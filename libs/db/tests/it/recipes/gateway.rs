@@ -7,13 +7,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 const KEY_LIFETIME_MINUTES: u32 = 24 * 60;
 
-/// What happens to a call. Except for the first three, it matters only if the key is new.
+/// What happens to a call. Except for the first four, it matters only if the key is new.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum Behavior {
     /// The call does not arrive.
     Unreachable,
     /// An error such as 429 or 401, which comes before the look at the key and is not saved.
     Rejects,
+    /// An error 400. Most of those also come before the look at the key.
+    FindsInvalid,
     LosesReply,
     #[default]
     Works,
@@ -32,6 +34,12 @@ pub(super) enum Call {
     Refund { charge_id: String },
 }
 
+impl Call {
+    fn is_invalid(&self) -> bool {
+        matches!(self, Self::Charge { card, amount } if card == "unknown" || amount == "0")
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Reply {
     /// With the id of the charge.
@@ -41,6 +49,7 @@ pub(super) enum Reply {
     OtherParameters,
     KeyInUse,
     Rejected,
+    Invalid,
     ServerError,
     Timeout,
 }
@@ -82,6 +91,8 @@ impl Gateway {
         let reply = match (behavior, self.keys.get(key)) {
             (Behavior::Unreachable, _) => Reply::Timeout,
             (Behavior::Rejects, _) => Reply::Rejected,
+            (Behavior::FindsInvalid, _) => Reply::Invalid,
+            _ if call.is_invalid() => Reply::Invalid,
             (_, Some(known)) if known.call != call => Reply::OtherParameters,
             (_, Some(known)) => known.reply.clone(),
             (_, None) => self.begin(behavior, key, purchase, call),
@@ -167,6 +178,7 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
         (Works, [done(0), done(0), done(0)], 1),
         (Unreachable, [Timeout, done(0), done(0)], 1),
         (Rejects, [Rejected, done(0), done(0)], 1),
+        (FindsInvalid, [Invalid, done(0), done(0)], 1),
         (LosesReply, [Timeout, done(0), done(0)], 1),
         (IsSlow, [Timeout, KeyInUse, done(0)], 1),
         (Refuses, [CardDeclined, CardDeclined, CardDeclined], 0),

@@ -89,6 +89,7 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("refuse", "'refused'", "'new'", "the last seat", plain, "ends with"),
         ("refuse", " and status = 'new'", "", "a double click for a seat that comes back", plain, "has the tickets"),
         ("pay", " and status = 'reserved';", ";", "a late copy of a cancelled purchase", plain, "has the tickets"),
+        ("invalid", " and status = 'reserved'", "", "an unknown card, twice", plain, "counter"),
         ("cancel", " and status = 'paid'", "", "two cancellations", plain, "counter"),
         ("cancel", relative, absolute, "a cancellation beside a purchase", plain, "counter"),
         ("cancel", rising, "", "a cancellation beside a purchase", plain, "deadlock"),
@@ -128,6 +129,7 @@ async fn each_purchase_ends_with_tickets_with_its_money_or_in_the_list() {
     let Some(db) = testkit::postgres().await else { return };
     let (mut stage, recipes) = (Stage::new(&db).await, pages::recipes());
     tables::create_tables(&mut stage, &recipes).await;
+    tables::watch_statuses(&mut stage).await;
     for (name, events, status) in CASES {
         let result = money::judge(&mut stage, &recipes, AfterError::ChangesNothing, events).await;
         assert_eq!(result, Ok(vec![status.to_string()]), "{name}");
@@ -158,6 +160,10 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
         ("save", keeps_first, &overwrites("card"), "a retry with another card", "reserved"),
         ("save", keeps_first, &overwrites("amount"), "a retry with another card", "reserved"),
         ("pay", in_time, "", "a forgotten key", "2 charges"),
+        ("pay", "tries + 1", "1", "a 400 after a lost reply", "card that was charged"),
+        ("rejected", "tries - 1", "tries", "an unknown card", "reserved"),
+        ("rejected", "tries - 1", "0", "a late 400", "card that was charged"),
+        ("invalid", " and tries = 0", "", "a 400 beside a paused try", "card that was charged"),
         ("take", "'1 hour'", "'25 hours'", "a forgotten key", "2 charges"),
         ("cancel", new_hour, "", "a late cancellation", "cancelled*"),
         ("refund", in_time, "", "a refund that is in the list", "refunded"),
@@ -205,6 +211,30 @@ async fn each_snippet_sells_each_seat_once_also_beside_each_other_one() {
         }
     }
     assert!(findings.is_empty(), "{}", findings.join("\n\n"));
+}
+
+#[tokio::test]
+async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
+    let Some(db) = testkit::postgres().await else { return };
+    let mut stage = Stage::new(&db).await;
+    let recipes = pages::recipes();
+    let short = format!("{}{}", recipes["short-constraints"], recipes["short-sale"]);
+    let without_condition = short.replace(" and available >= 1", "");
+    let without_check = |sql: &str| sql.replace("available >= 0", "true");
+    for (sql, finding) in [
+        (&short, None),
+        (&without_condition, None),
+        (&without_check(&short), None),
+        (&without_check(&without_condition), Some("one seat: too many")),
+        (&short.replace("unique ", ""), Some("sent twice: too many")),
+        (&recipes["race"], Some("one seat: too many")),
+    ] {
+        match (snippet::judge(&mut stage, [sql, sql]).await, finding) {
+            (Ok(()), None) => {}
+            (Err(why), Some(finding)) if why.contains(finding) => {}
+            other => panic!("{sql}: {other:?}"),
+        }
+    }
 }
 
 /// Each combination of these parts of a write. It is right if it names its row, and notices an outdated read.

@@ -12,7 +12,7 @@ use super::orders::Stage;
 use super::pages::Recipes;
 use super::payment::Payment;
 use super::shop::{Order, Program, Stop, World};
-use super::stories::order;
+use super::stories::{UNKNOWN_CARD, order};
 use super::tables::{check_seats, open_events};
 
 const SEATS: i64 = 3;
@@ -49,6 +49,13 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
     ("a retry with another card", &[Next(LosesReply), Buy(ANA), Buy(OTHER_CARD)], "paid"),
     ("a retry while the key is in use", &[Next(IsSlow), Buy(ANA), Buy(ANA), GatewayFinishes, Job], "paid"),
     ("an error that is not saved", &[Next(LosesReply), Buy(ANA), Next(Rejects), Buy(ANA), Job], "paid"),
+    ("an unknown card", &[Buy(UNKNOWN_CARD)], "declined"),
+    ("the amount 0", &[Buy(Order { amount: 0, ..ANA })], "declined"),
+    ("an unknown card after a rate limit", &[Next(Rejects), Buy(UNKNOWN_CARD), Job], "declined"),
+    ("an unknown card after a timeout", &[Next(Unreachable), Buy(UNKNOWN_CARD), Job, Minutes(61)], "reserved*"),
+    ("a 400 after a lost reply", &[Next(LosesReply), Buy(ANA), Next(FindsInvalid), Job, Job], "paid"),
+    ("a 400 beside a paused try", &[PauseBeforeCall(ANA), Next(FindsInvalid), Buy(ANA), Resume], "paid"),
+    ("a late 400", &[Next(FindsInvalid), PauseAfterCall(ANA), Next(LosesReply), Buy(ANA), Resume, Job], "paid"),
     ("a charge that fails for good", &[Next(FailsWithoutEffect), Buy(ANA), Job, Cancel(ANA), Minutes(61)], "reserved*"),
     ("a person frees the seat", &[Next(FailsWithoutEffect), Buy(ANA), Minutes(61), Person], "declined"),
     ("a charge succeeds after its error", &[Next(FailsAndCompletes), Buy(ANA), GatewayFinishes, Webhooks], "paid"),
@@ -67,7 +74,7 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
 pub(super) fn generate(seed: u64) -> Vec<Event> {
     const BUYERS: [Order; 3] = [ANA, order("ben", &[(2, 1), (1, 2)]), order("cleo", &[(1, 1), (2, 1)])];
     #[rustfmt::skip]
-    const FAULTS: [Behavior; 7] = [Unreachable, Rejects, LosesReply, IsSlow, Refuses, FailsWithoutEffect, FailsAndCompletes];
+    const FAULTS: [Behavior; 8] = [Unreachable, Rejects, FindsInvalid, LosesReply, IsSlow, Refuses, FailsWithoutEffect, FailsAndCompletes];
     let random = &mut StdRng::seed_from_u64(seed);
     // A single buyer gets further in the life of a purchase, and several compete for the seats.
     let buyers = &BUYERS[..*[1, 1, 2, 3].choose(random).unwrap()];
@@ -113,10 +120,14 @@ pub(super) async fn judge(
     run.crash_after = None;
     run.play(&[Next(Works), Resume, GatewayFinishes, Job, Webhooks, Minutes(61)]).await?;
     run.check_promise().await?;
+    let needs_manual_refund = run.statuses().await.iter().any(|status| status == "manual_refund*");
 
     // 2. The person can finish all of them.
     run.play(&[Person]).await?;
     run.check_promise().await?;
+    if needs_manual_refund && !events.iter().any(|event| matches!(event, Person | RefundsFail)) {
+        return Err("the shop has declined a card that was charged".into());
+    }
     match run.statuses().await.into_iter().find(|status| status.ends_with('*')) {
         Some(status) => Err(format!("the person leaves {status}")),
         None => Ok(statuses),

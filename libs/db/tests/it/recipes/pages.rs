@@ -1,6 +1,6 @@
 //! Finds the SQL that people copy.
 //!
-//! A block that is marked `sql recipe=NAME` is a part of the manual's shop. Each other `sql` block, and each write between
+//! A block that is marked `sql recipe=NAME` has its own tests. Each other `sql` block, and each write between
 //! backticks, is a *snippet* that must be right by itself. A block that sells nothing is marked `sql skip=` and a reason.
 
 use std::collections::BTreeMap;
@@ -29,6 +29,18 @@ pub(super) fn recipes() -> Recipes {
         }
     }
     recipes
+}
+
+/// Returns the changes that the manual's table of statuses allows, such as `new>reserved`.
+pub(super) fn changes_of_status() -> Vec<String> {
+    let (_, page) = pages().into_iter().find(|(path, _)| path.ends_with("strategies.md")).unwrap();
+    let (_, table) = page.split_once("| can become |\n").unwrap();
+    let mut changes = Vec::new();
+    for row in table.lines().skip(1).take_while(|line| line.starts_with('|')) {
+        let statuses: Vec<_> = row.split('`').skip(1).step_by(2).collect();
+        changes.extend(statuses[1..].iter().map(|next| format!("{}>{next}", statuses[0])));
+    }
+    changes
 }
 
 /// Returns each snippet once, with the files that have it.

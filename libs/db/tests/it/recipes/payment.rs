@@ -20,10 +20,18 @@ impl Program<'_> {
         }
     }
 
-    /// Runs the `select` of the block `pay` or `refund`.
+    /// Runs the block `pay` or `refund`, up to its call.
     pub(super) async fn prepare(&mut self, block: &str) -> Result<Option<Payment>, Stop> {
-        let [select, _] = self.block(block);
-        let row = self.read(&select).await?;
+        let row = if block == "pay" {
+            let [count_try, select, _] = self.block(block);
+            if self.run(&count_try).await? == 0 {
+                return Ok(None);
+            }
+            self.read_constants(&select).await?
+        } else {
+            let [select, _] = self.block(block);
+            self.read(&select).await?
+        };
         if row.is_empty() {
             return Ok(None);
         }
@@ -52,12 +60,21 @@ impl Program<'_> {
             (Reply::Done(charge_id), Call::Refund { .. }) => self.save_success("refund", &charge_id).await,
             (Reply::CardDeclined, _) => self.decline().await,
             (_, Call::Charge { .. }) if self.declines_after_any_error => self.decline().await,
+            (reply @ (Reply::Rejected | Reply::Invalid | Reply::OtherParameters), Call::Charge { .. }) => {
+                let [close_try] = self.block("rejected");
+                self.run(&close_try).await?;
+                if reply == Reply::Rejected {
+                    return Ok(());
+                }
+                let [decline] = self.block("invalid");
+                self.return_seats(|_| decline).await
+            }
             _ => Ok(()),
         }
     }
 
     async fn save_success(&mut self, block: &str, charge_id: &str) -> Result<(), Stop> {
-        let [_, update] = self.block(block);
+        let update = self.last_statement(block);
         self.set_text("charge_id", charge_id);
         self.run(&update).await.map(drop)
     }

@@ -27,7 +27,7 @@ pub(super) struct Order {
     pub(super) buyer: &'static str,
     /// Events and their quantities, as the buyer has listed them.
     pub(super) cart: &'static [(i64, i64)],
-    /// The gateway declines the card `declined`.
+    /// The gateway declines the card `declined`, and answers 400 for the card `unknown`.
     pub(super) card: &'static str,
     pub(super) amount: i64,
 }
@@ -210,7 +210,7 @@ impl<'a> Program<'a> {
         Ok(())
     }
 
-    pub(super) async fn return_seats(&mut self, adapt: fn(&str) -> String) -> Result<(), Stop> {
+    pub(super) async fn return_seats(&mut self, adapt: impl FnOnce(&str) -> String) -> Result<(), Stop> {
         let [begin, change_status, update, free, delete, _] = self.block("cancel");
         if !self.begin(&begin, &adapt(&change_status)).await? {
             return Ok(());
@@ -323,6 +323,14 @@ impl<'a> Program<'a> {
         Ok(self.read_all(statement).await?.into_iter().next().unwrap_or_default())
     }
 
+    /// Reads columns that never change, so the other program needs no turn before it.
+    pub(super) async fn read_constants(&mut self, statement: &str) -> Result<Row, Stop> {
+        self.step(false).await?;
+        let sql = with_values(statement, &self.values);
+        let mut rows = self.session.read(&sql).await.map_err(|error| stop(&sql, &error))?;
+        Ok(rows.remove(0))
+    }
+
     pub(super) async fn read_all(&mut self, statement: &str) -> Result<Vec<Row>, Stop> {
         let sql = self.before(statement).await?;
         self.session.read(&sql).await.map_err(|error| stop(&sql, &error))
@@ -356,6 +364,10 @@ impl<'a> Program<'a> {
         statements(&self.recipes[name])
             .try_into()
             .unwrap_or_else(|found| panic!("{name} has changed: {found:?}"))
+    }
+
+    pub(super) fn last_statement(&self, block: &str) -> String {
+        statements(&self.recipes[block]).pop().expect(block)
     }
 
     fn choose(&mut self, (event, quantity): (i64, i64)) {

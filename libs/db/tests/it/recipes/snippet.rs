@@ -13,7 +13,8 @@ const TABLES: &str = "
     create table event (event_id bigint primary key, capacity bigint, available bigint,
         version bigint default 0, fencing_token bigint default 0);
     create view stock as select event_id as id, available as seats, fencing_token as token from event;
-    create table ticket (id bigserial, event_id bigint references event, seat bigint, buyer text, key text);
+    create table ticket (id bigserial, event_id bigint references event, seat bigint, buyer text, key text,
+        purchase_key text);
     create table coupon (code bigint, used boolean default false)";
 
 /// The read of a snippet that shows only its write.

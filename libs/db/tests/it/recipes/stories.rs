@@ -45,6 +45,7 @@ const CLEO: Order = order("cleo", &[(1, 1)]);
 const ANAS_CART: Order = order("ana", &[(2, 1), (1, 1)]);
 const BENS_CART: Order = order("ben", &[(1, 1), (2, 1)]);
 const DECLINED: Order = Order { card: "declined", ..ANA };
+pub(super) const UNKNOWN_CARD: Order = Order { card: "unknown", ..ANA };
 
 /// Numbers the seat by counting, and does not look at the stock.
 const CARELESS_SALE: &str = "begin;
@@ -95,10 +96,11 @@ pub(super) const STORIES: &[Story] = &[
     story("an old counter is written back", 1, &[], [&[Careless(OLD_COUNTER)], &[Buy(ANA), Buy(BEN)]], &["paid refused"]),
     story("an update without its condition", 1, &[], [&[Careless(NO_CONDITION)], &[Buy(BEN)]], &["paid", "refused"]),
     story("a purchase without a key", 1, &[], [&[Careless(NO_KEY)], &[Careless(NO_KEY)]], &[""]),
+    story("an unknown card, twice", 1, &[Reserve(UNKNOWN_CARD)], [&[Buy(UNKNOWN_CARD)], &[Buy(UNKNOWN_CARD)]], &["declined"]).without_additions(),
 ];
 
 const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
-    array(select (buyer, cart, status)::text from purchase order by 1) as purchases,
+    array(select (buyer, cart, status, tries)::text from purchase order by 1) as purchases,
     array(select (event_id, seat, buyer)::text from ticket join purchase on id = purchase_id order by 1) as tickets,
     array(select f::text from free_seat f order by 1) as free_seats";
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::orders::{Row, Stage};
-use super::pages::Recipes;
+use super::pages::{Recipes, changes_of_status};
 use super::shop::{Program, World};
 
 /// The shop does not need this. It tells the test that a paused holder has written after its successor.
@@ -17,6 +17,19 @@ const WATCH_TOKENS: &str = "
 pub(super) async fn create_tables(stage: &mut Stage, recipes: &Recipes) {
     let drop = "drop table if exists ticket, free_seat, seat, purchase, event; drop function if exists watch";
     stage.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
+}
+
+/// Lets each change of a status fail that the manual's table does not list.
+pub(super) async fn watch_statuses(stage: &mut Stage) {
+    let allowed = changes_of_status().join("', '");
+    let sql = format!(
+        "create function unlisted() returns trigger language plpgsql as $$ begin
+            raise 'the table does not say that % can become %', old.status, new.status;
+        end $$;
+        create trigger unlisted before update of status on purchase for each row
+        when (old.status || '>' || new.status not in ('{allowed}')) execute function unlisted()"
+    );
+    stage.alone().write(&sql).await.unwrap();
 }
 
 /// Empties the tables, and opens the events 1 and 2.
