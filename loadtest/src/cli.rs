@@ -89,7 +89,7 @@ Exit status, as in k6:
   108, 110  test.abort(), test.fail()
   255       anything else
 
-docs/load-tests.md lists what is supported.";
+docs/reference/k6.md lists what is supported.";
 
 /// The shop that is measured.
 #[derive(Debug, Clone, clap::Args)]

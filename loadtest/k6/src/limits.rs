@@ -1,4 +1,4 @@
-//! The limits of a test. `docs/load-tests.md` names the main ones, and [`crate::RunArgs`] has those that a user can change.
+//! The limits of a test. `docs/reference/k6.md` names the main ones, and [`crate::RunArgs`] has those that a user can change.
 
 use std::time::Duration;
 
