@@ -6,7 +6,7 @@ import { whileShown } from "./view.js";
 
 /** @typedef {{ address: string, qrCode: string, isReachable: boolean }} Invitation `qrCode` is the URL of an image */
 
-const LOOPBACK = /^(localhost$|127\.|\[::1\])/;
+const LOOPBACK = /^((.+\.)?localhost$|127\.|0\.0\.0\.0$|\[::1?\])/;
 const IP_ADDRESS = /^([\d.]+$|\[)/;
 const EVERY_MS = 2000;
 const TIMEOUT_MS = 5000;

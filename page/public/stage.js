@@ -168,6 +168,7 @@ function showInvitation() {
   byId("unreachable").hidden = invitation.isReachable;
   if (location.hash === "#phones") for (const code of document.querySelectorAll(".qr")) code.src = invitation.qrCode;
   drawPoll();
+  steps.draw();
 }
 
 /** Opens a sale for the phones. The front door takes the strategy from the event's id. */

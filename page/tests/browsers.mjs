@@ -61,7 +61,7 @@ async function giveTalk(t, shop, page, phone) {
 
 for (const name of Object.keys(BROWSERS)) {
   test(name, async (t) => {
-    const shop = await Shop.start();
+    const shop = await Shop.start({ flags: ["--public-url", "http://room.example"] });
     t.after(() => shop.stop());
     const page = await openIn(t, name, `${shop.url}/?lang=en#token=${shop.token}`, { width: 1280, height: 900 });
     const phone = await openIn(t, name, `${shop.url}/buy?lang=en`, PHONE);

@@ -95,7 +95,9 @@ async function giveTalk(t, { shop, visit }, language, script) {
   const page = await visit(`/?lang=${language}#token=${shop.token}`);
   const phones = await Promise.all([0, 1].map(() => visit(`/buy?lang=${language}`, { viewport: PHONE })));
   const hasPostgres = (await shop.get("/v1/strategies")).strategies.includes("row");
-  await eventually(async () => assert(parseInt(await page.textContent(".joined")) >= 2));
+  await page.getByRole("img", { name: /: ([2-9]|\d\d+)$/ }).waitFor();
+  // Phones have joined, but those of a room cannot reach 127.0.0.1.
+  if (!process.env.SHOP_URL) await shows(page, "#picture :is(.address, image)", []);
   assert(!page.url().includes(shop.token), "the room can see the address bar");
 
   const seen = new Set();

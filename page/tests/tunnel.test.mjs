@@ -43,6 +43,9 @@ test("a room behind a tunnel", async (t) => {
       await explore.goto("/explore#phones");
       await check(explore, "#phones", "#address");
       await shows(explore, "#unreachable", []);
+      await explore.goto("/explore#steps");
+      await explore.click("#reset");
+      await shows(explore, "#result", `Vote at ${new URL(tunnel.url).host}/buy`);
       await shop.call("PUT", "/v1/lab", LAB);
       await shop.call("PUT", "/v1/poll", { id: "lab-1", question: LAB.question, options: LAB.guesses });
       await check(explore, "#lab", ".invitation p");

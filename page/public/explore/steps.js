@@ -2,6 +2,7 @@
 
 import { ask } from "../api.js";
 import { make, say } from "../dom.js";
+import { invitation } from "../invitation.js";
 import { PAGE, on } from "../live.js";
 import { dismiss, succeeded } from "./notice.js";
 import { drawRace } from "../pictures/race.js";
@@ -78,7 +79,7 @@ function receive(newer) {
   draw();
 }
 
-function draw() {
+export function draw() {
   const shown = scene ?? emptyScene(chosen());
   const { setup, columns, row } = shown;
   // The menus label what is on the screen, also if another tab has started it.
@@ -137,8 +138,9 @@ function drawVote(shown) {
   say(find("#question"), questionOf(shown.setup));
   // A tally before the result would change the guesses.
   say(find("#tally"), yes + no === 0 ? "" : result ? t("Votes: {0} yes, {1} no", yes, no) : t("Answers: {0}", yes + no));
-  const hint = !scene ? "No scene is running. Reset starts one." : isClosed ? "The vote is closed." : "Vote at {0}";
-  say(find("#result"), result || t(hint, `${location.host}/buy`));
+  const invite = invitation.isReachable ? "Vote at {0}" : "";
+  const hint = !scene ? "No scene is running. Reset starts one." : isClosed ? "The vote is closed." : invite;
+  say(find("#result"), result || t(hint, invitation.address));
   find("#result").dataset.look = look;
 }
 

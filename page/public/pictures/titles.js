@@ -15,7 +15,7 @@ const ADDRESS_WIDTH = 330;
  */
 export function drawLobby(invitation, phones) {
   const words = t("One seat. Two buyers. The same instant.");
-  const invites = phones > 0 || invitation.isReachable;
+  const invites = invitation.isReachable;
   /** @type {(name: "ana" | "ben", x: number, words: string) => SVGElement} */
   const buyer = (name, x, words) => moved(x, 0,
     box(-78, 296, 156, 52, name, 26), shape("path", { d: "M-10 347l10 13 10-13z", class: name }),
