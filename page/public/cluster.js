@@ -7,6 +7,7 @@ import { dismiss, shopHasAnswered } from "./explore/notice.js";
 import { icon, picture } from "./pictures/draw.js";
 import { hideUnavailable } from "./strategies.js";
 import { judgeCluster } from "./verdicts.js";
+import { fill } from "./view.js";
 import { ifEnglish, t } from "./words.js";
 
 const HEALTH = { up: ["good", "up"], unready: ["unsure", "not ready"], down: ["bad", "down"] };
@@ -52,7 +53,7 @@ export function show() {
   if (!now) return;
   const { services, cluster: { leader, term, nodes } } = topology;
   nodes.forEach((node, at) => showNode(node, node.status?.id ?? at + 1, now));
-  byId("services").replaceChildren(...services.map(serviceLine));
+  fill(byId("services"), services.map(serviceLine));
   const all = services.flatMap((service) => service.instances);
   const up = all.filter((instance) => instance.health === "up").length;
   const [look, words] = describeMajority(now);
@@ -113,7 +114,7 @@ function showLocks(locks) {
     const [kind, id] = name.split(/(?<=\/)(.*)/s);
     return make("li", {}, make("span", { class: "name" }, kind, make("span", { class: "id" }, id)), make("span", { class: "aside" }, ` ${t("{0} waiting", waiting)}`), queue);
   });
-  byId("locks").replaceChildren(...(lines.length ? lines : [make("li", { class: "empty" }, t("No lock is held."))]));
+  fill(byId("locks"), lines.length ? lines : [make("li", { class: "empty" }, t("No lock is held."))]);
 }
 
 /** Shows or updates a short state. */

@@ -1,6 +1,8 @@
 // Helpers to build the page. They insert all values as text, never as HTML, because any buyer can choose a name.
 
 import { browserStorage } from "./storage.js";
+import { nodeOf } from "./verbatim.js";
+import { fill } from "./view.js";
 import { t } from "./words.js";
 
 export const byId = (id) => document.getElementById(id);
@@ -12,7 +14,9 @@ export function make(tag, attributes = {}, ...children) {
     if (value === true) element.setAttribute(name, "");
     else if (value !== false && value != null) element.setAttribute(name, value);
   }
-  element.append(...children.filter((child) => child != null));
+  // An option can contain only plain text.
+  const mark = (child) => (typeof child === "string" && tag !== "option" ? nodeOf(child) : child);
+  element.append(...children.filter((child) => child != null).map(mark));
   return element;
 }
 
@@ -22,7 +26,7 @@ export const figure = (term, value, attributes = {}) =>
 
 /** Sets the text of an element. Does nothing if it is the same, so that screen readers do not read it again. */
 export function say(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  fill(element, text ? [nodeOf(text)] : []);
 }
 
 /** Returns the CSS class of a verdict. */

@@ -71,6 +71,7 @@ export function drawPoll() {
   const invites = isOpen && invitation.isReachable;
   find("#lab .room").hidden = !poll?.answered && !invites;
   find("#lab .invitation").hidden = !invites;
-  fill(find("#lab .invitation"), invites ? [make("img", { src: invitation.qrCode, alt: "" }), make("p", {}, invitation.address)] : []);
+  const address = make("p", { translate: "no" }, invitation.address);
+  fill(find("#lab .invitation"), invites ? [make("img", { src: invitation.qrCode, alt: "" }), address] : []);
   say(find("#lab .answered"), `${t("Answers: {0}", poll?.answered ?? 0)}${isOpen ? "" : `\n${t("The vote is closed.")}`}`);
 }

@@ -30,6 +30,7 @@ export class Lane {
     this.isSafe = isSafe;
     const options = STRATEGIES.filter((strategy) => strategy.isSafe === isSafe);
     this.select = make("select", { class: "strategies", "aria-label": t("Strategy") }, ...options.map(({ name, label }) => make("option", { value: name }, t(label))));
+    this.select.translate = false;
     // The result of one strategy must not stand under the name of another.
     this.select.addEventListener("change", () => this.clear());
     this.button = make("button", { type: "button" }, t("Only this one"));

@@ -16,6 +16,7 @@ import * as steps from "./explore/steps.js";
 import { STRATEGIES } from "./strategy-list.js";
 import * as timeline from "./timeline.js";
 import { lookOf, sideBySide } from "./verdicts.js";
+import { fill } from "./view.js";
 import { t } from "./words.js";
 
 /** These strategies can sell a seat twice. Their rounds are on the left. */
@@ -99,7 +100,7 @@ function showScores() {
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
     return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
   });
-  byId("score-rows").replaceChildren(...rows);
+  fill(byId("score-rows"), rows);
   byId("no-score").hidden = rows.length > 0;
 }
 

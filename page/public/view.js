@@ -30,13 +30,27 @@ export function onPress(button, action) {
 }
 
 /**
- * Replaces the children of an element, if the new ones are different.
+ * Copies of what `fill` has put into each element. A browser that translates the page changes the originals.
+ * @type {WeakMap<HTMLElement, Node[]>}
+ */
+const filled = new WeakMap();
+
+/** @type {(parent: HTMLElement, children: Node[]) => boolean} */
+export function isFilledWith(parent, children) {
+  const last = filled.get(parent);
+  return last?.length === children.length && children.every((child, at) => child.isEqualNode(last[at]));
+}
+
+/**
+ * Replaces the children of an element, if the new ones differ from those of the last call. So other code must
+ * not change these children.
  * @param {HTMLElement} parent
  * @param {Node[]} children
  */
 export function fill(parent, children) {
-  const isSame = children.length === parent.childNodes.length && children.every((child, at) => child.isEqualNode(parent.childNodes[at]));
-  if (!isSame) parent.replaceChildren(...children);
+  if (isFilledWith(parent, children)) return;
+  filled.set(parent, children.map((child) => child.cloneNode(true)));
+  parent.replaceChildren(...children);
 }
 
 /** @param {number} ms */

@@ -88,7 +88,7 @@ function lesson() {
 export function clear() {
   story.abort();
   watch.clear();
-  say(find("#log-story"), "");
+  find("#log-story").replaceChildren();
 }
 
 export function start() {
@@ -96,7 +96,7 @@ export function start() {
   for (const [button, sell] of sales) {
     onPress(button, async () => {
       for (const each of sales.keys()) enable(each, false);
-      say(find("#log-story"), "");
+      find("#log-story").replaceChildren();
       story = new AbortController();
       const { signal } = story;
       await sell(watch, (sentence) => signal.aborted || find("#log-story").append(`${sentence} `), signal);

@@ -2,7 +2,8 @@
 
 import { slug } from "../api.js";
 import { say } from "../dom.js";
-import { find } from "../view.js";
+import { nodeOf } from "../verbatim.js";
+import { find, isFilledWith } from "../view.js";
 import { t } from "../words.js";
 
 /** @typedef {"connection" | "outage" | "round" | "scene" | "other"} Cause */
@@ -49,7 +50,7 @@ export function sayWhy(element, { status, words }) {
 export function shopHasAnswered() {
   const lost = t("The last request was lost. Try again.");
   if (cause === "connection") show(lost, "other");
-  for (const [element, question] of asking) if (element.textContent === question) say(element, lost);
+  for (const [element, question] of asking) if (isFilledWith(element, [nodeOf(question)])) say(element, lost);
   asking.clear();
 }
 

@@ -39,7 +39,7 @@ function makeButtons(question, onChange) {
   if (madeFor === subject) return;
   madeFor = subject;
   find("#options").replaceChildren(...question.options.map((words, option) => {
-    const label = make("b", {}, LETTERS[option]);
+    const label = make("b", { translate: "no" }, LETTERS[option]);
     const button = make("button", { "type": "button", "data-option": option }, label, " ", make("span", {}, words));
     onPress(button, () => choose(question, option, onChange));
     return button;

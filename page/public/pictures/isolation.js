@@ -30,7 +30,7 @@ export function drawIsolation(levels, tickets) {
     text(leftOf(1) + WIDTH / 2, 144, "t24 soft middle", t("isolation level")),
     line(`M${FIRST_CELL} 156H${leftOf(2) + WIDTH}`, "thin edge"),
     ...levels.map((level, at) => moved(leftOf(at) + WIDTH / 2, 0,
-      text(0, 186, "t24 bold middle", level),
+      text(0, 186, "t24 bold middle level", level),
       text(0, 216, "t24 soft middle", [t("the default"), t("stricter"), t("the strictest")][at]))),
     ...KINDS.map(([kind, words, sql], row) => moved(0, TOP + row * (HEIGHT + GAP),
       box(LEFT, 0, FIRST_CELL - LEFT - GAP, HEIGHT, "well"),
