@@ -12,9 +12,15 @@ import { connect } from "../stream.js";
  * @typedef {{ id: string, answered: number, tally: number[] | null }} Answers
  */
 
-/** The name of this tab, for `?page=`. It stays the same after a reload. */
-export const PAGE = tabStorage.getItem("talk-page") ?? freshKey();
-tabStorage.setItem("talk-page", PAGE);
+/** The name of this talk, for `?page=`. It stays the same after a reload, and in a tab that takes over. */
+export let PAGE = "";
+setPage(tabStorage.getItem("talk-page") ?? freshKey());
+
+/** @param {string} name */
+export function setPage(name) {
+  PAGE = name;
+  tabStorage.setItem("talk-page", name);
+}
 
 /** Several times the sales of one beat. */
 const SALES_MAX = 1000;

@@ -1,50 +1,57 @@
 // Starts the talk, and connects its player with the keys, the address, the shop's stream and the window with the notes.
 
 import { followInvitation } from "../invitation.js";
-import { tabStorage } from "../storage.js";
 import { disconnect } from "../stream.js";
 import { find } from "../view.js";
 import { translate } from "../words.js";
 import { BEATS } from "./beats/index.js";
-import { PAGE, listen } from "./feed.js";
+import { PAGE, listen, setPage } from "./feed.js";
 import { onKey } from "./keys.js";
 import { Player } from "./player.js";
-import { drawSlide } from "./slide.js";
+import { drawSlide, drawStandby } from "./slide.js";
+import * as tabs from "./tabs.js";
+
+/** @typedef {import("./keys.js").Command} Command */
 
 /** A link such as /#money leads to that view of "Explore". */
 const VIEWS = /^#(seats|money|log|steps|lab|scores|timeline|cluster|faults|phones)$/;
 
 const notes = new BroadcastChannel("talk");
-const player = new Player(redraw);
-/** @type {{ visit?: import("./player.js").Visit, startedAt?: number, explains?: boolean }} What outlasts a reload. */
-const kept = JSON.parse(tabStorage.getItem("talk") ?? "{}");
+/** @type {Player | undefined} Only the presenting tab has one. */
+let player;
+let kept = tabs.readOwn();
+let isListening = false;
 /** The beat that the address names. */
 let linked = "";
 /** @type {string | undefined} The last message about a lab. */
 let lab;
 
+const linkedBeat = () => BEATS.findIndex(({ id }) => `#${id}` === location.hash);
+
 function redraw() {
+  if (!player) return;
   kept.visit = player.visit;
   kept.startedAt = player.visit.at ? (kept.startedAt ?? Date.now()) : undefined;
-  tabStorage.setItem("talk", JSON.stringify(kept));
+  tabs.save(PAGE, kept);
   if (linked !== player.beat.id) history.replaceState(null, "", `#${(linked = player.beat.id)}`);
   // A page that fills the whole screen is on a projector, and there the presenter explains.
   const explains = kept.explains ?? (!document.fullscreenElement && innerHeight < screen.height);
   find("#explanation").hidden = !explains;
   find("#explain").ariaPressed = String(explains);
-  notes.postMessage({ from: PAGE, slide: drawSlide(player), startedAt: kept.startedAt });
+  notes.postMessage({ slide: drawSlide(player), startedAt: kept.startedAt });
 }
 
 function followLink() {
   if (VIEWS.test(location.hash)) return location.replace(`/explore${location.search}${location.hash}`);
   linked = "";
-  player.open(BEATS.findIndex(({ id }) => `#${id}` === location.hash));
+  player?.open(linkedBeat());
   // The link may have been the presenter's.
-  player.connect();
+  player?.connect();
 }
 
 /** @type {(name: string, value: any) => void} */
 function receive(name, value) {
+  if (!player) return;
   if (name === "open") player.connect();
   if (name === "cleared" || (name === "scene" && !value.scene)) player.check();
   if (name === "lab") {
@@ -62,54 +69,105 @@ function explain(explains) {
   redraw();
 }
 
+function enterFullScreen() {
+  // The browser refuses if the key was pressed in the window with the notes.
+  document.documentElement.requestFullscreen?.().catch(() => {});
+}
+
+/** @param {Command} command */
+function obey(command) {
+  if (command === "start") enterFullScreen();
+  const black = find("#black");
+  if (!player) {
+    if (command === "next") takeOver();
+  } else if (command === "black" || !black.hidden) {
+    // The key that ends the black screen takes no step, because the room has not seen the slide.
+    black.hidden = !black.hidden;
+    redraw();
+  } else if (command !== "start" && command !== "other") player[command]();
+}
+
 function connectControls() {
-  onKey((command) => player[command]());
-  notes.addEventListener("message", (/** @type {MessageEvent<{ to?: string, command: import("./keys.js").Command }>} */ { data }) => {
-    if (data.to === PAGE) player[data.command]();
+  onKey(obey);
+  notes.addEventListener("message", (/** @type {MessageEvent<{ command?: Command }>} */ { data }) => {
+    if (player && data.command) obey(data.command);
+    adjustStream();
   });
-  find("#key").addEventListener("click", () => player.next());
-  find("#sign-in").addEventListener("click", () => player.connect(true));
+  find("#key").addEventListener("click", () => obey("next"));
+  find("#black").addEventListener("click", () => obey("black"));
+  find("#sign-in").addEventListener("click", () => player?.connect(true));
   find("#explain").addEventListener("click", () => explain(find("#explanation").hidden));
-  find("#full-screen").addEventListener("click", () => (document.fullscreenElement ? document.exitFullscreen() : document.documentElement.requestFullscreen()));
+  find("#full-screen").addEventListener("click", () => {
+    if (document.fullscreenElement) document.exitFullscreen();
+    else enterFullScreen();
+  });
   find("#open-notes").addEventListener("click", () => {
-    open(`/notes#${PAGE}`, "notes", "width=1024,height=576");
+    open("/notes", "notes", "width=1024,height=576");
     explain(false);
   });
   addEventListener("hashchange", followLink);
   addEventListener("resize", redraw);
 }
 
-function connectStream() {
-  let isListening = false;
-  // A browser has only six connections to one server. So a tab in the background keeps one only for a beat in progress.
-  const adjust = () => {
-    const isNeeded = !document.hidden || Boolean(player.visit.usesStage || player.visit.isMoving);
-    if (isNeeded && !isListening) listen(receive);
-    if (!isNeeded) disconnect();
-    isListening = isNeeded;
-  };
-  document.addEventListener("visibilitychange", adjust);
-  notes.addEventListener("message", adjust);
-  // The browser keeps a page that the user has left, with its connection.
-  addEventListener("pagehide", () => {
-    document.removeEventListener("visibilitychange", adjust);
-    disconnect();
-    notes.postMessage({ from: PAGE });
-  });
-  addEventListener("pageshow", (event) => event.persisted && location.reload());
-  adjust();
+/** A browser has only six connections to one server. So a hidden tab keeps one only during a beat. */
+function adjustStream() {
+  const isNeeded = Boolean(player && (!document.hidden || player.visit.usesStage || player.visit.isMoving));
+  if (isNeeded && !isListening) listen(receive);
+  if (!isNeeded) disconnect();
+  isListening = isNeeded;
 }
 
-function start() {
-  const at = Math.max(0, BEATS.findIndex(({ id }) => `#${id}` === location.hash));
-  translate();
+/** @param {number} at the beat to show */
+function present(at) {
+  tabs.claim(standBy);
+  linked = "";
+  lab = undefined;
+  player = new Player(redraw);
   if (kept.visit) player.visit = kept.visit;
   // After a reload or a visit to "Explore", the beat continues where it was, unless a move was interrupted.
   // `open` ends what the kept visit has left behind.
   if (kept.visit?.at === at && !kept.visit.isMoving) redraw();
   else player.open(at);
+  adjustStream();
+}
+
+function takeOver() {
+  const record = tabs.readRecord();
+  if (record) {
+    // Under the same name, the shop keeps the beat's poll, faults and waiting requests.
+    setPage(record.page);
+    kept = record.kept;
+  }
+  present(kept.visit?.at ?? 0);
+}
+
+function stopPresenting() {
+  player?.stop();
+  player = undefined;
+  adjustStream();
+}
+
+function standBy() {
+  stopPresenting();
+  drawStandby();
+}
+
+/** The browser keeps a page that the user has left, with its connection. */
+function leave() {
+  if (!player) return;
+  stopPresenting();
+  tabs.release();
+  notes.postMessage({});
+}
+
+function start() {
+  translate();
+  if (tabs.isTaken()) standBy();
+  else present(Math.max(0, linkedBeat()));
   connectControls();
-  connectStream();
+  document.addEventListener("visibilitychange", adjustStream);
+  addEventListener("pagehide", leave);
+  addEventListener("pageshow", (event) => event.persisted && location.reload());
   followInvitation(redraw);
 }
 

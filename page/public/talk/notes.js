@@ -1,22 +1,18 @@
-// The presenter's second window: what to say, what the room sees, and the time. The talk's window sends all of it.
+// The presenter's second window: what to say, what the room sees, and the time. The presenting tab sends all of it.
 
 import { say } from "../dom.js";
 import { fill, find } from "../view.js";
 import { t, translate } from "../words.js";
 import { onKey } from "./keys.js";
 
-/** @typedef {{ from?: string, slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message without a slide, the talk has left */
+/** @typedef {{ slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message without a slide, the talk has left */
 
 const talks = new BroadcastChannel("talk");
-/** The tab that has opened this window, or else the first one that reports. */
-let talk = location.hash.slice(1);
 /** @type {Message | undefined} */
 let last;
 
 /** @param {Message} message */
 function show(message) {
-  talk ||= message.from ?? "";
-  if (message.from !== talk) return;
   if (!message.slide) {
     find("#key").hidden = true;
     return say(find("#line"), t("The talk is not on the screen."));
@@ -40,7 +36,7 @@ function showTime() {
 }
 
 translate();
-talks.addEventListener("message", ({ data }) => show(data));
-onKey((command) => talks.postMessage({ to: talk, command }));
-find("#key").addEventListener("click", () => talks.postMessage({ to: talk, command: "next" }));
+talks.addEventListener("message", ({ data }) => data.command || show(data));
+onKey((command) => talks.postMessage({ command }));
+find("#key").addEventListener("click", () => talks.postMessage({ command: "next" }));
 setInterval(showTime, 500);

@@ -38,6 +38,7 @@ export class Player {
   /** All work runs in order. So a late request of one beat cannot arrive after the stage was cleared for the next. */
   #queue = Promise.resolve();
   #mustClear = false;
+  #isStopped = false;
 
   /** @param {() => void} redraw */
   constructor(redraw) {
@@ -121,6 +122,12 @@ export class Player {
     if (this.beat.strategy && !this.#strategies) this.#learnStrategies();
     this.#askRoom();
     this.redraw();
+  }
+
+  /** Sends no more changes to the shop, and leaves the stage as it is for the tab that continues. */
+  stop() {
+    this.#isStopped = true;
+    this.#shop.isLeft = true;
   }
 
   /** Finds out whether this tab may present, and sends what the shop has missed while it was away. */
@@ -218,6 +225,7 @@ export class Player {
 
   /** @param {() => Promise<void>} work */
   #enqueue(work) {
-    this.#queue = this.#queue.then(work).finally(this.redraw).catch(reportError);
+    const unlessStopped = () => (this.#isStopped ? undefined : work());
+    this.#queue = this.#queue.then(unlessStopped).finally(this.redraw).catch(reportError);
   }
 }

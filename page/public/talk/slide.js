@@ -47,6 +47,19 @@ function cornerOf({ visit: { poll }, beat }) {
   return beat.place ? [drawSmallMap(beat.place)] : [];
 }
 
+/** Draws the slide of a tab that does not present. */
+export function drawStandby() {
+  document.body.classList.add("night");
+  find("#slide").dataset.state = "standby";
+  say(find("#question"), t("Another tab has the talk"));
+  say(find("#line"), t("Only one tab can present at a time."));
+  say(find("#key span"), t("Present here"));
+  enable(find("#key"), true);
+  find("#key").hidden = false;
+  for (const part of ["#corner", "#picture", "#beats"]) fill(find(part), []);
+  for (const part of ["#sign-in", "#explanation", "#black"]) find(part).hidden = true;
+}
+
 /**
  * Draws the slide, and returns what the window with the notes needs.
  * @param {Player} player
@@ -76,7 +89,7 @@ export function drawSlide(player) {
       "#position": t("Part {0} of {1} · picture {2} of {3}", visit.at + 1, BEATS.length, visit.frame - firstFrame + 1, beat.frames.length - firstFrame),
       "#question": frame.question ?? beat.question,
       "#say": notes,
-      "#line": line,
+      "#line": find("#black").hidden ? line : t("The screen is black. Press any key."),
       "#key span": key,
       "#then": then ? t("Then: {0}", then.question) : "",
       "#room": poll ? t("Phones: {0} · answers: {1}", phones, poll.answered) : t("Phones: {0}", phones),

@@ -16,6 +16,9 @@ export default {
   "{0} of {1}": "{0} de {1}",
   "have answered": "respondieron",
   "guessed right": "acertaron",
+  "Another tab has the talk": "Otra pestaña tiene la charla",
+  "Only one tab can present at a time.": "Solo una pestaña puede presentar a la vez.",
+  "Present here": "Presentar aquí",
 
   // trouble
   "To run the talk, open the link “for the presenter” that the shop has printed at its start.":
@@ -34,6 +37,7 @@ export default {
   // the notes
   "Open the talk in another window.": "Abre la charla en otra ventana.",
   "The talk is not on the screen.": "La charla no está en la pantalla.",
+  "The screen is black. Press any key.": "La pantalla está en negro. Pulsa cualquier tecla.",
   "Say": "Di",
   "On the screen": "En la pantalla",
   "← repeats or goes back. S skips.": "← repite o vuelve. S salta.",
