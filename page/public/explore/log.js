@@ -18,7 +18,8 @@ import { t } from "../words.js";
 const REFRESH_MS = 300;
 /** During a large sale, entries pass too fast to be read. Then the view waits longer, and leaves the processor to the sale. */
 const BUSY_REFRESH_MS = 2000;
-const NARROW = matchMedia("(max-width: 831px)");
+/** In a window with room for less text, the words of the wide picture would be too small. */
+const WIDE_REM = 52;
 
 const watch = new LogWatch();
 /** @type {View | undefined} */
@@ -54,7 +55,8 @@ function draw() {
   if (find("#log").hidden) return;
   const known = cluster.current();
   shown = known && watch.view(known.cluster, faults.isolated());
-  fill(find("#log-picture"), [drawRaft(shown, { isNarrow: NARROW.matches })]);
+  const isNarrow = innerWidth < WIDE_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
+  fill(find("#log-picture"), [drawRaft(shown, { isNarrow })]);
   const members = shown?.members ?? [];
   for (const id of members.map(({ id }) => id).sort((a, b) => a - b)) if (!terms.has(id)) addButton(id);
   for (const [id, element] of terms) {
@@ -109,7 +111,7 @@ export function start() {
   on("scene", (/** @type {{ scene: import("../scene.js").Scene | null }} */ { scene }) => {
     scene?.columns.forEach(({ steps: [locked] }, at) => locked?.token && watch.askers.remember(locked.token, buyersOf(scene.setup)[at]));
   });
-  NARROW.addEventListener("change", draw);
+  addEventListener("resize", draw);
   cluster.share(() => (find("#log").hidden ? [] : silent), draw);
   whileShown(find("#log"), REFRESH_MS, refresh);
 }

@@ -8,6 +8,7 @@ import * as faults from "../faults.js";
 import * as seats from "../stage.js";
 import { find, whileShown } from "../view.js";
 import { translate } from "../words.js";
+import { followZoom } from "../zoom.js";
 import * as audit from "./audit.js";
 import * as buy from "./buy.js";
 import * as distance from "./distance.js";
@@ -38,9 +39,17 @@ function showView() {
   if (hash === "#audit") audit.run();
 }
 
+/** Enlarged text has no room in two columns. */
+function reflowWhenZoomed() {
+  const styles = /** @type {HTMLLinkElement} */ (find("#narrow"));
+  const smallWindows = styles.media;
+  followZoom((zoom) => { styles.media = zoom > 1 ? "all" : smallWindows; });
+}
+
 if (location.pathname === "/workbench") history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
 translate();
 switchTheme();
+reflowWhenZoomed();
 refuseSeparators();
 explainRefusals();
 for (const part of [faults, distance, money, log, steps, events, buy, audit, seats]) part.start();

@@ -4,6 +4,7 @@ import { followInvitation } from "../invitation.js";
 import { disconnect } from "../stream.js";
 import { find } from "../view.js";
 import { translate } from "../words.js";
+import { fillsScreen, followZoom } from "../zoom.js";
 import { BEATS } from "./beats/index.js";
 import { PAGE, listen, setPage } from "./feed.js";
 import { onKey } from "./keys.js";
@@ -35,7 +36,7 @@ function redraw() {
   tabs.save(PAGE, kept);
   if (linked !== player.beat.id) history.replaceState(null, "", `#${(linked = player.beat.id)}`);
   // A page that fills the whole screen is on a projector, and there the presenter explains.
-  const explains = kept.explains ?? (!document.fullscreenElement && innerHeight < screen.height);
+  const explains = kept.explains ?? !fillsScreen();
   find("#explanation").hidden = !explains;
   find("#explain").ariaPressed = String(explains);
   notes.postMessage({ slide: drawSlide(player), startedAt: kept.startedAt });
@@ -162,6 +163,7 @@ function leave() {
 
 function start() {
   translate();
+  followZoom();
   if (tabs.isTaken()) standBy();
   else present(Math.max(0, linkedBeat()));
   connectControls();

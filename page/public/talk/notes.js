@@ -3,6 +3,7 @@
 import { say } from "../dom.js";
 import { fill, find } from "../view.js";
 import { t, translate } from "../words.js";
+import { followZoom } from "../zoom.js";
 import { onKey } from "./keys.js";
 
 /** @typedef {{ slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message without a slide, the talk has left */
@@ -36,6 +37,7 @@ function showTime() {
 }
 
 translate();
+followZoom();
 talks.addEventListener("message", ({ data }) => data.command || show(data));
 onKey((command) => talks.postMessage({ command }));
 find("#key").addEventListener("click", () => talks.postMessage({ command: "next" }));
