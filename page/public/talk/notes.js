@@ -1,4 +1,5 @@
-// The presenter's second window: what to say, what the room sees, and the time. The presenting tab sends all of it.
+// The presenter's second window: what to say, what the room sees, and the time.
+// The presenting tab sends all of it.
 
 import { say } from "../dom.js";
 import { fill, find } from "../view.js";
@@ -6,7 +7,10 @@ import { t, translate } from "../words.js";
 import { followZoom } from "../zoom.js";
 import { onKey } from "./keys.js";
 
-/** @typedef {{ slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message without a slide, the talk has left */
+/**
+ * @typedef {{ slide?: ReturnType<typeof import("./slide.js").drawSlide>, startedAt?: number }} Message
+ * without a slide, the talk has left
+ */
 
 const talks = new BroadcastChannel("talk");
 /** @type {Message | undefined} */
