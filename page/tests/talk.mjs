@@ -24,6 +24,17 @@ export async function pressKey(page, key = "ArrowRight") {
   return settled(page);
 }
 
+/** Opens the page again with a copy of its session storage, as the browser's "Duplicate tab" does. */
+export async function duplicate(page) {
+  const opened = page.waitForEvent("popup");
+  await page.evaluate(() => { open(location.href); });
+  const copy = await opened;
+  await standsBy(copy);
+  return copy;
+}
+
+export const standsBy = (page) => page.locator("#slide[data-state=standby]").waitFor();
+
 export const hasMissedRace = ({ beat, state, line }) => state === "trouble" && UNAIDED.includes(beat) && /no harm|no hizo daño|Only one|Solo un/.test(line);
 
 /** Goes to the beginning of a beat, and presses the key this often. */

@@ -1,4 +1,5 @@
-// Gives the whole talk with one key, in both languages, to a room with two phones.
+// Gives the whole talk in both languages, to a room with two phones. The Spanish talk needs only one key.
+// The English one changes between two tabs, and gets each key of a clicker in each beat.
 // Its own shops use SQLite. docker/check gives it a shop on PostgreSQL, where the part about transactions runs live.
 
 import assert from "node:assert/strict";
@@ -11,7 +12,9 @@ import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { checkScene, play as playSteps } from "./scene.mjs";
 import { eventually } from "./shop.mjs";
-import { checkFigures, checkNothingIsLeft, framesOf, hasMissedRace, pressKey, settled } from "./talk.mjs";
+import {
+  checkFigures, checkNothingIsLeft, duplicate, framesOf, hasMissedRace, pressKey, settled, standsBy,
+} from "./talk.mjs";
 
 const PRESSES_MAX = 55;
 /** A slide is the same drawing in each size, so the large one is only for people who look at the screenshots. */
@@ -91,8 +94,22 @@ async function stepThroughTransaction(shop, page, phone) {
   await shop.call("DELETE", "/v1/stage");
 }
 
+/** Presses the keys of a clicker that take no step. The key after "." or "b" only ends the black screen. */
+async function pressOtherKeys(page) {
+  const before = await settled(page);
+  for (const key of ["F5", "Escape", "Shift+F5", "Alt+Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+  for (const key of ["PageUp", "PageDown", "ArrowLeft", "ArrowUp", "ArrowDown"]) {
+    await page.keyboard.press(key.startsWith("Page") ? "." : "b");
+    await page.keyboard.press(key);
+  }
+  // Only a real Escape ends the full screen.
+  await page.waitForFunction(() => document.fullscreenElement);
+  await page.evaluate(() => document.exitFullscreen());
+  await shows(page, "#line", before.line);
+}
+
 async function giveTalk(t, { shop, visit }, language, script) {
-  const page = await visit(`/?lang=${language}#token=${shop.token}`);
+  let page = await visit(`/?lang=${language}#token=${shop.token}`);
   const phones = await Promise.all([0, 1].map(() => visit(`/buy?lang=${language}`, { viewport: PHONE })));
   const hasPostgres = (await shop.get("/v1/strategies")).strategies.includes("row");
   await page.getByRole("img", { name: /: ([2-9]|\d\d+)$/ }).waitFor();
@@ -100,6 +117,7 @@ async function giveTalk(t, { shop, visit }, language, script) {
   if (!process.env.SHOP_URL) await shows(page, "#picture :is(.address, image)", []);
   assert(!page.url().includes(shop.token), "the room can see the address bar");
 
+  let otherTab = language === "en" && !process.env.SHOP_URL && await duplicate(page);
   const seen = new Set();
   let [presses, isAsked] = [0, false];
   for (let slide = await settled(page); ; slide = await pressKey(page), presses++) {
@@ -126,6 +144,14 @@ async function giveTalk(t, { shop, visit }, language, script) {
       await checkLayout(page, `talk-${language}-${String(seen.size).padStart(2, "0")}-${slide.beat}`, SIZES);
       if (frame === frames.at(-1) && !process.env.SHOP_URL) await checkAccessibility(page);
     });
+    // Before the last move of a beat, its requests, faults and polls are waiting in the shop.
+    if (otherTab && (frame === frames.at(-2) || frames.length === 1 || name === "transaction 4")) {
+      await pressOtherKeys(page);
+      [page, otherTab] = [otherTab, page];
+      await pressKey(page);
+      await standsBy(otherTab);
+      await shows(page, "#line, #key", [slide.line, slide.key]);
+    }
     if (!slide.key) break;
   }
   assert.deepEqual([...seen], framesOf(script, hasPostgres));
