@@ -75,6 +75,26 @@ test("a clicker and several tabs", (t) => withShop(async ({ shop, visit }) => {
     await shows(notes, "#line", en.purchase.frames[1].line);
   });
 
+  await t.test("the talk keeps its place after Explore, and after the presenting tab has left", async () => {
+    const continues = (beat) => shows(page, "#line", en[beat].frames[1].line);
+    await page.goto(`${url}/explore`);
+    await page.getByRole("link", { name: "Talk" }).click();
+    await continues("purchase");
+
+    const waysBack = { race: () => page.reload(), purchase: () => notes.keyboard.press("PageDown") };
+    for (const [beat, wayBack] of Object.entries(waysBack)) {
+      const copy = await duplicate(page);
+      await pressKey(copy);
+      await standsBy(page);
+      await play(copy, beat, 1);
+      await copy.goto("about:blank");
+      await copy.close();
+      await page.waitForFunction(() => JSON.parse(localStorage.getItem("talk-record")).presentsUntil === 0);
+      await wayBack();
+      await continues(beat);
+    }
+  });
+
   await t.test("after a crash, a new tab continues the talk, and an hour later it begins anew", async () => {
     // A tab that crashes cannot tell the others.
     const crash = async (tab) => {

@@ -45,7 +45,7 @@ test("seats and money", (t) => withShop(async ({ shop, visit, present }) => {
   await t.test("the page opens with empty seats, and without a footer", async () => {
     await checkEmpty(page);
     await page.locator("footer").waitFor({ state: "hidden" });
-    assert.equal(await page.getByRole("link", { name: "Talk" }).getAttribute("href"), "/");
+    assert.equal(await page.getByRole("link", { name: "Talk" }).getAttribute("href"), "/#continue");
     await checkLayout(page, "seats-empty");
   });
 

@@ -16,6 +16,8 @@ import * as tabs from "./tabs.js";
 
 /** A link such as /#money leads to that view of "Explore". */
 const VIEWS = /^#(seats|money|log|steps|lab|scores|timeline|cluster|faults|phones)$/;
+/** This link leads to the step at which the talk was last shown, in whichever tab. */
+const CONTINUE = "#continue";
 
 const notes = new BroadcastChannel("talk");
 /** @type {Player | undefined} Only the presenting tab has one. */
@@ -91,7 +93,8 @@ function obey(command) {
 function connectControls() {
   onKey(obey);
   notes.addEventListener("message", (/** @type {MessageEvent<{ command?: Command }>} */ { data }) => {
-    if (player && data.command) obey(data.command);
+    // If the presenting tab was closed, a key in the notes lets this tab take over.
+    if (data.command && (player || !tabs.isTaken())) obey(data.command);
     adjustStream();
   });
   find("#key").addEventListener("click", () => obey("next"));
@@ -150,6 +153,7 @@ function stopPresenting() {
 
 function standBy() {
   stopPresenting();
+  history.replaceState(null, "", CONTINUE);
   drawStandby();
 }
 
@@ -165,6 +169,7 @@ function start() {
   translate();
   followZoom();
   if (tabs.isTaken()) standBy();
+  else if (location.hash === CONTINUE && kept.visit) takeOver();
   else present(Math.max(0, linkedBeat()));
   connectControls();
   document.addEventListener("visibilitychange", adjustStream);
