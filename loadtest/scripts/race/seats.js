@@ -2,7 +2,8 @@
 // give two of them the same seat.
 //
 // Equal values prove an oversell only if the user has named the field, because seat 2 may exist in each row.
-// A field that only has the name of a seat prevents a pass. Other fields, such as a price, are not compared.
+// Otherwise, equal values in a field with "seat" in its name only prevent a pass. Other fields, such as a
+// price, are not compared.
 import { SEAT_FIELDS, setting } from './settings.js';
 import { oneLine } from './text.js';
 
@@ -63,6 +64,9 @@ export function provenSharedSeat(sales) {
 export function doubtAboutSeats(sales, possible) {
   const shared = mostSharedSeat(possible);
   if (shared) return aboutSharedSeat(shared);
+  if (IS_NAMED && possible.length === 0) {
+    return `The answers do not show which buyers have a ticket, so ${setting('SEAT_FIELD')} cannot work.`;
+  }
   const lacksSeat = (/** @type {Sale} */ sale) => sale.seats.length === 0;
   if (IS_NAMED && (sales.some(lacksSeat) || possible.every(lacksSeat))) {
     return `${setting('SEAT_FIELD', SEAT_FIELDS.join())} does not name one value in the JSON of each sale. ` +

@@ -80,8 +80,12 @@ async fn a_rush_without_a_free_seat_does_not_rule_out_an_oversell() {
 
 #[tokio::test]
 async fn a_shop_that_queues_its_orders_passes_with_a_202_or_with_the_flag() {
-    let cases =
-        [(202, "", 0, "No oversell"), (201, "", 2, "add --queued"), (201, " --queued", 0, "No oversell")];
+    let cases = [
+        (202, "", 0, "No oversell"),
+        (201, "", 2, "add --queued"),
+        (201, " --queued", 0, "No oversell"),
+        (202, " --seat-field id", 2, "do not show which buyers have a ticket"),
+    ];
     for_each_at_once(cases, async |(sale_status, flag, status, words)| {
         let shop = Shop::start(Traits { trouble: Trouble::Queues, sale_status, ..CORRECT }).await;
         let flags = format!("{} --count {}/count --count-wait 0{flag}", shop.flags(), shop.origin);

@@ -191,7 +191,7 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
 async fn rounds_say_no_less_about_a_generated_shop_than_one_run() {
     for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..4" }), async |seed| {
         let mut traits = Traits { has_details: true, ..generate(seed) };
-        // After a second ticket, the shop does not know who is in the rush, so its race would need luck.
+        // After a second ticket, the shop miscounts the buyers of the rush, so its race would need luck.
         if matches!(traits.keys, Keys::Race | Keys::Ignores) {
             traits.keys = Keys::Replays;
         }
