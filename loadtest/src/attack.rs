@@ -96,7 +96,8 @@ impl Purchases {
             sent = Instant::now() - Duration::from_micros(metric.response_time_micros());
         }
         let answer = Answer::read(response).await;
-        let (since_first, latency) = (sent.saturating_duration_since(first_sent), sent.elapsed());
+        let since_first = sent.saturating_duration_since(first_sent);
+        let latency = sent.elapsed();
         self.records().push(Record::new(order, attempt, since_first, latency, answer.clone()));
         if answer.slug.as_deref() == Some("connection-refused") {
             self.says_shop_is_down.call_once(|| {
@@ -155,7 +156,8 @@ async fn count(user: &mut GooseUser, sent: Sent) -> Result<Answer, Box<Transacti
         user.record_custom_request_duration("POST", &metric.name, latency, true, status, None).await;
     user.config.request_log = log;
     counted?;
-    (metric.success, metric.error) = (true, String::new());
+    metric.success = true;
+    metric.error = String::new();
     if is_error(&answer) {
         // This always returns an error, to end the transaction. A buyer may retry instead.
         let _ = user.set_failure(&answer.label(), &mut metric, None, None);
@@ -207,7 +209,8 @@ pub(crate) async fn on_schedule(
     timeout: Duration,
     progress: &Progress,
 ) -> anyhow::Result<Burst> {
-    let (purchases, (orders, times)) = (Purchases::new(shop, timeout), schedule.into_iter().unzip());
+    let purchases = Purchases::new(shop, timeout);
+    let (orders, times) = schedule.into_iter().unzip();
     Ok(send_crowd(purchases, orders, Duration::ZERO, progress, Some(Arrivals::At(times))).await?.0)
 }
 
@@ -218,7 +221,8 @@ async fn send_crowd(
     progress: &Progress,
     arrivals: Option<Arrivals>,
 ) -> anyhow::Result<(Burst, u64)> {
-    let (users, host) = (orders.len(), without_password(purchases.shop.base()));
+    let users = orders.len();
+    let host = without_password(purchases.shop.base());
     progress.enter(Phase::Burst, users as u64);
     let crowd = Arc::new(Crowd {
         orders,

@@ -201,7 +201,8 @@ pub(crate) fn with_result(mut figures: Value, conclusion: &Conclusion) -> String
 
 /// Reads a JSON report, which is packed if its name ends with `.gz`.
 pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
-    let (file, is_packed) = (File::open(path)?, path.extension().is_some_and(|end| end == "gz"));
+    let file = File::open(path)?;
+    let is_packed = path.extension().is_some_and(|end| end == "gz");
     let reader: Box<dyn Read> = if is_packed { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) };
     Ok(serde_json::from_reader(BufReader::new(reader))?)
 }

@@ -43,7 +43,9 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
-    let (mut experiments, mut strategies, mut timelines) = (Vec::new(), Vec::new(), Vec::new());
+    let mut experiments = Vec::new();
+    let mut strategies = Vec::new();
+    let mut timelines = Vec::new();
     let rounds = args
         .experiments
         .iter()

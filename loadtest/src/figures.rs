@@ -186,7 +186,8 @@ impl Figures {
 
 impl Requests {
     fn of_goose(request: &GooseRequestMetricAggregate, metrics: &GooseMetrics) -> Self {
-        let (method, data) = (request.method_label(), &request.raw_data);
+        let method = request.method_label();
+        let data = &request.raw_data;
         let causes =
             metrics.errors.values().filter(|it| it.method_label() == method && it.name == request.path);
         let causes: BTreeMap<_, _> = causes.map(|it| (it.error.clone(), it.occurrences as u64)).collect();
@@ -241,7 +242,8 @@ impl Status {
         let sum_ms = self.avg_ms * self.count as f64 + other.avg_ms * other.count as f64;
         self.count += other.count;
         self.avg_ms = sum_ms / self.count as f64;
-        (self.min_ms, self.max_ms) = (self.min_ms.min(other.min_ms), self.max_ms.max(other.max_ms));
+        self.min_ms = self.min_ms.min(other.min_ms);
+        self.max_ms = self.max_ms.max(other.max_ms);
     }
 }
 

@@ -62,7 +62,8 @@ impl GooseReports {
             files.iter_mut().for_each(|file| file.keep_if_it_is(baseline));
         }
         let baseline = baseline.and_then(|path| Figures::of_report(&claim::read_json(&path).ok()?));
-        (config.report_file, config.pdf_print_html) = (vec![path(OF_GOOSE)], None);
+        config.report_file = vec![path(OF_GOOSE)];
+        config.pdf_print_html = None;
         if saves_dashboard {
             // The dashboard always saves its own report, which has no result.
             config.output_dir = Some(path("dashboard"));
@@ -117,7 +118,8 @@ impl GooseReports {
         let is_script = figures.tickets.is_none() && json.get("figures").is_some();
         let metrics = GooseMetrics::deserialize(&json["raw_metrics"]).ok().filter(|_| !is_script);
         let tables = metrics.map(|metrics| Tables::of(&metrics, figures.seconds));
-        let (baseline, notes) = (self.baseline.as_ref(), json["notes"].as_str());
+        let baseline = self.baseline.as_ref();
+        let notes = json["notes"].as_str();
         let report = RunReport { conclusion, figures, baseline, notes, tables };
         let contents = self.files.iter().map(|file| match file.format {
             Format::Html => report.html(),
@@ -136,7 +138,8 @@ fn restore_requests(report: &mut Value, hosts: &[String]) {
         for entry in entries.into_iter().flat_map(|entries| entries.values_mut()) {
             let mut methods = ["Get", "Post", "Put", "Patch", "Delete", "Head"].into_iter();
             if let Some(method) = methods.find(|method| entry["custom_method"] == method.to_uppercase()) {
-                (entry["method"], entry["custom_method"]) = (json!(method), json!(""));
+                entry["method"] = json!(method);
+                entry["custom_method"] = json!("");
             }
         }
     }
@@ -171,10 +174,12 @@ async fn check_options(
     ensure!(!config.no_metrics, "a report needs metrics: leave out --no-metrics");
     let path = |name| empty.join(name).to_string_lossy().into_owned();
     let mut config = config.clone();
-    (config.report_file, config.pdf_print_html) = (vec![path("unused.md")], None);
+    config.report_file = vec![path("unused.md")];
+    config.pdf_print_html = None;
     config.output_dir.take_if(|_| has_run_folder);
     if config.render_report.replace(path("missing.json")).is_none() {
-        (config.notes, config.report_graph_data) = (None, false);
+        config.notes = None;
+        config.report_graph_data = false;
     }
     let attack = GooseAttack::initialize_with_config(config).map_err(attack::explain)?;
     match attack.register_scenario(idle()).execute().await {

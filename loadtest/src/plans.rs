@@ -28,7 +28,8 @@ pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
 /// Says in a few words what happens.
 pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
     let plan = plan(experiment, args);
-    let (buyers, s) = (plural(plan.buyers, "buyer"), if plan.buyers == 1 { "s" } else { "" });
+    let buyers = plural(plan.buyers, "buyer");
+    let s = if plan.buyers == 1 { "s" } else { "" };
     match experiment {
         Experiment::LastTickets => {
             format!("{buyers} want{s} {}", plural(plan.events * plan.capacity, "seat"))

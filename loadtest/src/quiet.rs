@@ -78,7 +78,8 @@ impl Filter {
         stream: Stream,
         mut wanted: impl FnMut(&str) -> Option<String> + Send + 'static,
     ) -> io::Result<Self> {
-        let (original, (reader, writer)) = (output.try_clone_to_owned()?, io::pipe()?);
+        let original = output.try_clone_to_owned()?;
+        let (reader, writer) = io::pipe()?;
         let thread = thread::Builder::new().spawn(move || {
             for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
                 if let Some(line) = wanted(&String::from_utf8_lossy(&line)) {

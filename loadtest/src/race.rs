@@ -138,7 +138,8 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
 
 /// Prints the log, without the warnings that the verdict sums up. Returns the lines that say why `loadtest run` has failed.
 async fn pass_on(log: ChildStderr) -> std::io::Result<Vec<String>> {
-    let (mut lines, mut failure) = (BufReader::new(log).lines(), Vec::new());
+    let mut lines = BufReader::new(log).lines();
+    let mut failure = Vec::new();
     while let Some(line) = lines.next_line().await? {
         if line.starts_with("Result: ") {
             // That of `loadtest run`. The script has its own verdict.

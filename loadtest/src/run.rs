@@ -94,7 +94,8 @@ fn run_script(
 /// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its files. The exit status
 /// follows k6, and the result says what has happened. k6's summary has no place for that, so it is printed here.
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
-    let (thrown, all) = (outcome.thrown_iterations, plural(outcome.iterations, "iteration"));
+    let thrown = outcome.thrown_iterations;
+    let all = plural(outcome.iterations, "iteration");
     let doubts = [
         (thrown > 0)
             .then(|| Check::doubt("iterations", format!("{thrown} of {all} ended with an exception"))),

@@ -257,7 +257,9 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
 
 /// Runs goose. It prints its tables itself only if an option asks for them before the end.
 async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::Result<GooseMetrics> {
-    let (prints, seen, mut tables) = (prints_tables_itself(&config), Arc::clone(sale), Tables::default());
+    let prints = prints_tables_itself(&config);
+    let seen = Arc::clone(sale);
+    let mut tables = Tables::default();
     let _quiet = Quiet::except(move |line| {
         (prints && !line.contains("users launched")).then(|| tables.correct(line, || seen.seconds()))
     })?;

@@ -109,7 +109,8 @@ fn text_of(value: Value) -> String {
 impl Script {
     /// Reads a script file. An error names the line.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
-        let (name, size_max) = (path.display(), SIZE_MAX_KIB * 1024);
+        let name = path.display();
+        let size_max = SIZE_MAX_KIB * 1024;
         ensure!(
             path.extension().is_none_or(|kind| kind != "js" && kind != "mjs"),
             "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"

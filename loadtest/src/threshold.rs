@@ -108,7 +108,8 @@ impl Threshold {
         let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
         match self {
             Self::Count((name, of), operator, limit) => {
-                let (rule, count) = (format!("{name} {} {limit}", operator.symbol), of(report) as f64);
+                let rule = format!("{name} {} {limit}", operator.symbol);
+                let count = of(report) as f64;
                 if !is_counted(name, report) {
                     return unknown(rule, "the audit could not count");
                 }

@@ -92,7 +92,8 @@ impl<'a> Contender<'a> {
         for &measurement in &args.measure {
             let figures = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
             if let Some((figure, value)) = figures.first() {
-                let (name, strategy) = (self.name, strategy.name());
+                let name = self.name;
+                let strategy = strategy.name();
                 errln!(
                     "round {}/{} {name:<8} {strategy:<13} {value:7.1}  {}",
                     round + 1,

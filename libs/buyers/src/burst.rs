@@ -101,7 +101,8 @@ pub(crate) async fn all_at_once(buyers: Vec<Buyer>, progress: &Progress) -> Vec<
     let start = std::sync::Arc::new(Barrier::new(buyers.len()));
     let mut tasks = JoinSet::new();
     for buyer in buyers {
-        let (start, progress) = (start.clone(), progress.clone());
+        let start = start.clone();
+        let progress = progress.clone();
         tasks.spawn(async move {
             start.wait().await;
             buyer(progress).await

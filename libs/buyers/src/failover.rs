@@ -71,7 +71,8 @@ pub async fn run<E: From<ShopError>>(
     send: impl AsyncFnOnce(Arc<Arrivals>) -> Result<Burst, E>,
 ) -> Result<(RoundReport, Failover), E> {
     check_shop(shop).await.map_err(explain)?;
-    let (owner, arrivals) = (shop.cut_owner().await?, Arc::new(Arrivals::new()));
+    let owner = shop.cut_owner().await?;
+    let arrivals = Arc::new(Arrivals::new());
     let mut seen = Failover::default();
     let sale = async || {
         let disturb = async {

@@ -58,7 +58,8 @@ impl<'a> Holder<'a> {
 
     /// Lets the second buyer buy, then lets the first one continue.
     async fn overtake(self, begun: Instant, progress: &Progress) -> Result<RoundReport, ShopError> {
-        let (shop, plan) = (self.shop, self.plan);
+        let shop = self.shop;
+        let plan = self.plan;
         let second = buy(shop.clone(), plan.burst_order(1), HeaderMap::new(), plan.request_timeout, begun);
         let second = AbortOnDropHandle::new(tokio::spawn(second));
         while !second.is_finished() {

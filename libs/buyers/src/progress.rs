@@ -51,7 +51,9 @@ impl Progress {
     /// Starts a phase.
     pub fn enter(&self, phase: Phase, expected: u64) {
         let mut now = self.lock();
-        (now.phase, now.answered, now.expected) = (phase, 0, expected);
+        now.phase = phase;
+        now.answered = 0;
+        now.expected = expected;
     }
 
     /// Counts a response.

@@ -96,7 +96,8 @@ impl<T: Send + 'static> Stepper<T> {
     /// pass it on, so this asks the instances that the front door names.
     pub async fn sql(&self) -> Option<String> {
         let Breakpoint { shop, name, orders } = &*self.breakpoint;
-        let (urls, orders) = (shop.instances("inventory").await.ok()?, orders.lock().await);
+        let urls = shop.instances("inventory").await.ok()?;
+        let orders = orders.lock().await;
         let reports = urls.into_iter().map(async |url| {
             let request = shop.http().put(format!("{url}/v1/breakpoints/{name}")).json(&*orders);
             request.timeout(INNER_TIMEOUT).send().await.ok()?.json::<Report>().await.ok()?.sql

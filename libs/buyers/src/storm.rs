@@ -31,7 +31,9 @@ pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Vec<Recor
     for index in 0..lost_replies {
         // Different for each buyer, and the same for the same seed.
         let spread = plan.seed.wrapping_add(index.into()).wrapping_mul(149) % TIMEOUT_SPREAD_MS;
-        let (shop, order, plan) = (shop.clone(), plan.lost_reply_order(index), plan.clone());
+        let shop = shop.clone();
+        let order = plan.lost_reply_order(index);
+        let plan = plan.clone();
         buyers.push(Box::new(move |progress| {
             let first_timeout = Duration::from_millis(300 + spread);
             Box::pin(async move {

@@ -119,7 +119,8 @@ impl ConditionalWrite {
     /// Replaces each `$name` of the statement with `$1`, `$2`, …
     fn number_parameters(&self) -> sqlx::Result<(String, Vec<&Value>)> {
         let mut parts = self.statement.split('$');
-        let (mut sql, mut values) = (parts.next().unwrap_or_default().to_owned(), Vec::new());
+        let mut sql = parts.next().unwrap_or_default().to_owned();
+        let mut values = Vec::new();
         for part in parts {
             let rest = part.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
             let name = &part[..part.len() - rest.len()];
@@ -165,7 +166,8 @@ impl NewRow {
 
     /// Returns the insert without its condition, and appends its parameters to `values`.
     fn insert<'a>(&'a self, values: &mut Vec<&'a Value>) -> String {
-        let (mut columns, mut parameters) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut parameters = Vec::new();
         for (column, value) in &self.columns {
             values.push(value);
             columns.push(*column);

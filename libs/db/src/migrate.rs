@@ -68,7 +68,8 @@ fn conversion(then: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
     let is_then = |checksum: &u64| then.checksum.starts_with(&checksum.to_be_bytes());
     let (_, copy) = engines.iter().find(|(checksums, _)| checksums.iter().any(is_then))?;
-    let (mut set_aside, mut clean_up) = (String::new(), String::new());
+    let mut set_aside = String::new();
+    let mut clean_up = String::new();
     for table in *tables {
         // A renamed table would keep the names of its indexes, which the new table needs.
         set_aside += &format!("create table old_{table} as select * from {table}; drop table {table};");

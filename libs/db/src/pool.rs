@@ -119,7 +119,8 @@ impl<C: Connection> Pool<C> {
         C: 'static,
     {
         Self::new(connections_max, Check::Files(files.clone()), Arc::default(), move || {
-            let (options, files) = (options.clone(), files.clone());
+            let options = options.clone();
+            let files = files.clone();
             Box::pin(async move {
                 files.check()?;
                 Ok(Opened { connection: options.connect().await?, is_makeshift: false, primary: None })
@@ -133,7 +134,8 @@ impl<C: Connection> Pool<C> {
         primary: Arc<Primary>,
         open: impl Fn() -> Opening<C> + Send + Sync + 'static,
     ) -> Arc<Self> {
-        let (open, free) = (Box::new(open), Arc::new(Semaphore::new(connections_max as usize)));
+        let open = Box::new(open);
+        let free = Arc::new(Semaphore::new(connections_max as usize));
         Arc::new(Self {
             open,
             check,

@@ -67,7 +67,8 @@ impl Admission {
         db: &Db,
         shop: Option<ShopRun>,
     ) -> anyhow::Result<Self> {
-        let ((report, verdict), check_now) = (watch::channel(Verdict::NotChecked), Arc::new(Notify::new()));
+        let (report, verdict) = watch::channel(Verdict::NotChecked);
+        let check_now = Arc::new(Notify::new());
         let task = tokio::spawn(Checker::new(cluster, db, shop)?.run(report, check_now.clone()));
         let admission = Self { verdict, check_now, task: AbortOnDropHandle::new(task) };
         let may_start = |verdict: &Verdict| match verdict {
@@ -130,7 +131,8 @@ impl Checker {
             // Reading the system's certificates would delay each start.
             http = http.tls_certs_only([]);
         }
-        let (token, agreement) = (cluster.token.clone(), Agreement::of(db));
+        let token = cluster.token.clone();
+        let agreement = Agreement::of(db);
         Ok(Self { http: http.build()?, urls, token, cluster: None, shop, agreement })
     }
 
@@ -184,7 +186,8 @@ impl Checker {
 
 /// Begins each question when the one before has failed or is late. A late answer still counts.
 async fn first_answer<T>(questions: Vec<impl Future<Output = Option<T>>>) -> Option<T> {
-    let (mut questions, mut open) = (questions.into_iter(), FuturesUnordered::new());
+    let mut questions = questions.into_iter();
+    let mut open = FuturesUnordered::new();
     loop {
         open.extend(questions.next());
         match timeout(NEXT_NODE_AFTER, open.next()).await {

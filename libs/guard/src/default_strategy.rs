@@ -27,7 +27,8 @@ impl GuardArgs {
     /// # Errors
     /// A URL is not valid, or the default strategy lacks its server. The error names the flag.
     pub fn check(&self, database_url: &str) -> anyhow::Result<()> {
-        let (strategy, guards) = (self.strategy, self.without_database()?);
+        let strategy = self.strategy;
+        let guards = self.without_database()?;
         let Some(server) = strategy.server() else { return Ok(()) };
         let is_served = match server {
             // The database layer explains a URL that is neither.
@@ -70,7 +71,9 @@ impl ServerProbe {
     /// # Errors
     /// The server did not grant it. The error names the flag.
     pub async fn run(self) -> anyhow::Result<()> {
-        let (strategy, server, flag) = (self.strategy, self.server, self.server.flag());
+        let strategy = self.strategy;
+        let server = self.server;
+        let flag = self.server.flag();
         let entered = self.guards.enter(strategy, &[self.name], PROBE_WAIT).await;
         entered.map(drop).map_err(|error| {
             anyhow!("--strategy {strategy} needs {server}, and the one in {flag} grants no lock: {error}")

@@ -144,7 +144,9 @@ impl Entry {
     /// Passes the lock to the next request of this instance, or releases it in the background.
     fn end_turn(&self, turn: Turn) {
         let Some(releasing) = turn.end(self.pass_on) else { return };
-        let (costs, strategy, begun) = (self.costs.clone(), self.label, Instant::now());
+        let costs = self.costs.clone();
+        let strategy = self.label;
+        let begun = Instant::now();
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(async move {
                 releasing.await;

@@ -34,7 +34,8 @@ impl GuardError {
 
     /// The slug and the detail for the client, and when a retry makes sense. The status is always 503.
     pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {
-        let (soon, later) = (Duration::from_secs(1), Duration::from_secs(60));
+        let soon = Duration::from_secs(1);
+        let later = Duration::from_secs(60);
         match self {
             Self::WaitTimeout => (
                 "lock-wait-timeout",

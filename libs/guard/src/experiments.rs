@@ -15,7 +15,8 @@ impl Entry {
     /// keep-alive of the lock.
     pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
         self.before_write();
-        let (mut paused, held) = (None, &self.held);
+        let mut paused = None;
+        let held = &self.held;
         point.on_pause(|| paused = held.pause()).hit().await?;
         drop(paused);
         Ok(())

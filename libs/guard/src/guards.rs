@@ -179,7 +179,8 @@ impl Guards {
         names: &[String],
         wait: Duration,
     ) -> Result<Held, GuardError> {
-        let (db, queues) = (self.db.as_ref(), &self.db_queues);
+        let db = self.db.as_ref();
+        let queues = &self.db_queues;
         // Boxed: this future is large, and would be copied with each request of every strategy.
         let begin = Box::pin(SectionTransaction::begin(db, queues, strategy, opening, names, wait));
         Ok(Held::Transaction(Box::new(begin.await?)))

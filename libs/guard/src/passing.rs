@@ -98,7 +98,8 @@ impl Turns {
 impl Turn {
     /// Passes the lock on if a request waits and the grant is younger than `pass_on`. If not, returns what releases it.
     pub(crate) fn end(self, pass_on: Duration) -> Option<Releasing> {
-        let (mut front, held) = (self.take_front(), self.granted_at.elapsed());
+        let mut front = self.take_front();
+        let held = self.granted_at.elapsed();
         if let Some(front) = &mut front
             && front.is_awaited()
             && held < pass_on

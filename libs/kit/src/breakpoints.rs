@@ -67,11 +67,13 @@ impl Breakpoints {
     /// the member `waited_us`, with which a controller can put the steps of several processes in order without their clocks,
     /// and the member `waiting`, which counts the requests that wait under this name.
     pub(crate) fn order(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
-        let (mut names, valid_until) = (self.names(), Instant::now() + LEASE);
+        let mut names = self.names();
+        let valid_until = Instant::now() + LEASE;
         names.retain(|_, state| state.borrow().is_valid());
         if let Some(state) = names.get(&name) {
             state.send_modify(|state| (state.orders, state.valid_until) = (orders, valid_until));
-            let (waiting, state) = (state.receiver_count(), state.borrow());
+            let waiting = state.receiver_count();
+            let state = state.borrow();
             let reached = state.reached.clone().filter(|(at, ..)| state.waits_at(at));
             return Ok(reached.map(|(_, mut seen, since)| {
                 if let Some(members) = seen.as_object_mut() {
@@ -129,7 +131,8 @@ impl Controlled {
         };
         let seen = serde_json::to_value(seen).expect("plain data with string keys");
         state.send_modify(|state| state.reached = Some((breakpoint, seen, Instant::now())));
-        let (mut changes, mut paused) = (state.subscribe(), None);
+        let mut changes = state.subscribe();
+        let mut paused = None;
         loop {
             let valid_until = {
                 let state = changes.borrow_and_update();

@@ -62,7 +62,8 @@ impl Check {
     /// A new connection to a distant database can take longer than a request waits. If each run ended with its
     /// request, that connection would never be complete. This way, the next run finds it open.
     fn start(&self) -> BoxFuture<'static, Result<(), String>> {
-        let (checking, mut lasting) = ((self.run)(), self.lasting.lock());
+        let checking = (self.run)();
+        let mut lasting = self.lasting.lock();
         if lasting.as_ref().is_some_and(|run| !run.is_finished()) {
             return checking;
         }
@@ -98,7 +99,8 @@ impl Checks {
             (check.name, result.unwrap_or_else(|_| Err(TOO_LATE.to_owned())), started.elapsed())
         }));
         let (results, reached) = tokio::join!(results, reached);
-        let (mut checks, mut failed) = (Map::new(), Vec::new());
+        let mut checks = Map::new();
+        let mut failed = Vec::new();
         for (name, result, took) in results {
             let mut view = json!({ "ok": result.is_ok(), "took_ms": took.as_millis() as u64 });
             if let Err(why) = result {

@@ -126,7 +126,8 @@ fn read_name(typed: &str) -> Result<String, &'static str> {
 /// `*.a.example` matches the names below that domain. `.a.example` also matches the domain itself,
 /// as in Django, which reads the same variable.
 fn matches(allowed: &str, host: &str) -> bool {
-    let (allowed, host) = (allowed.to_ascii_lowercase(), host.to_ascii_lowercase());
+    let allowed = allowed.to_ascii_lowercase();
+    let host = host.to_ascii_lowercase();
     match allowed.strip_prefix('*') {
         Some(ending) => ending.starts_with('.') && host.ends_with(ending),
         None if allowed.starts_with('.') => format!(".{host}").ends_with(&allowed),

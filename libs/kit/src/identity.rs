@@ -54,7 +54,8 @@ impl Identity {
 
 /// Returns the handler of [`PATH`].
 pub(crate) fn route(service: &str, instance: &str) -> MethodRouter {
-    let (service, instance) = (service.to_owned(), instance.to_owned());
+    let service = service.to_owned();
+    let instance = instance.to_owned();
     get(move |Extension(Local(local)): Extension<Local>| async move {
         // A socket that listens on `[::]` reports 10.0.0.7 as ::ffff:10.0.0.7.
         let address = SocketAddr::new(local.ip().to_canonical(), local.port());

@@ -67,7 +67,8 @@ impl Metrics {
         let mut registry = Registry::with_labels(labels.iter().cloned());
         let requests = Family::default();
         let duration = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
-        let (in_flight, refused) = (Gauge::default(), Counter::default());
+        let in_flight = Gauge::default();
+        let refused = Counter::default();
         registry.register("http_requests", "Answers given", requests.clone());
         registry.register("http_request_duration_seconds", "Time from request to answer", duration.clone());
         registry.register("http_requests_in_flight", "Requests being worked on", in_flight.clone());
@@ -79,7 +80,8 @@ impl Metrics {
         let started = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
         registry.register("process_start_time_seconds", "When this instance started, in Unix time", started);
         registry.register_collector(Box::new(DroppedLines));
-        let (labels, registry) = (Arc::new(labels), Arc::new(Mutex::new(registry)));
+        let labels = Arc::new(labels);
+        let registry = Arc::new(Mutex::new(registry));
         Self { labels, registry, read_samples: None, requests, duration, in_flight, refused }
     }
 
@@ -110,7 +112,8 @@ impl Metrics {
     /// Methods that HTTP does not define count as one: otherwise a client could fill the memory with new ones.
     pub(crate) fn observe(&self, method: &str, route: &str, status: u16, took: Duration) {
         let known = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&method);
-        let (method, route) = (if known { method } else { "other" }.to_owned(), route.to_owned());
+        let method = if known { method } else { "other" }.to_owned();
+        let route = route.to_owned();
         let labels = RequestLabels { method: method.clone(), route: route.clone(), status };
         self.requests.get_or_create(&labels).inc();
         self.duration.get_or_create(&RouteLabels { method, route }).observe(took.as_secs_f64());

@@ -110,10 +110,12 @@ impl Outgoing {
             true => NoResponse::NotSent(causes(&error)),
             false => NoResponse::Lost(causes(&error)),
         })?;
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let headers = response.headers().clone();
         let mut read =
             Response::new(response.bytes().await.map_err(|error| NoResponse::Lost(causes(&error)))?);
-        (*read.status_mut(), *read.headers_mut()) = (status, headers);
+        *read.status_mut() = status;
+        *read.headers_mut() = headers;
         Ok(read)
     }
 }
@@ -137,7 +139,8 @@ pub(crate) struct Inside(Service);
 
 impl Inside {
     pub(crate) fn open(addr: SocketAddr, router: Router) -> Self {
-        let (requests, end) = (TaskTracker::new(), CancellationToken::new());
+        let requests = TaskTracker::new();
+        let end = CancellationToken::new();
         let service = Service { router, runtime: Handle::current(), requests, end };
         services().insert(format!("http://{addr}"), service.clone());
         Self(service)

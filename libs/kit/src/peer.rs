@@ -66,7 +66,8 @@ impl CallError {
 /// Passes the problem of the other service on. Without one, the response is a 503.
 impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
-        let (retry_after, text) = (Duration::from_secs(1), error.to_string());
+        let retry_after = Duration::from_secs(1);
+        let text = error.to_string();
         match error {
             CallError::Refused { problem, .. } | CallError::Busy { problem, .. } => problem,
             CallError::Unreachable { peer, .. } => {
@@ -254,7 +255,8 @@ impl Call<'_> {
         self.peer.keep_checked();
         instances.wait_for_search().await;
         instances.identify_once(http).await;
-        let (mut request, mut refused) = (self.request.clone(), String::new());
+        let mut request = self.request.clone();
+        let mut refused = String::new();
         traces::send(&mut request.headers);
         for instance in instances.in_turn(self.peer.next_turn(self.kind)) {
             match instance.send(http, &request, self.timeout).await {
@@ -271,7 +273,8 @@ impl Call<'_> {
     /// After a try with an unknown outcome, only a decision of the service about this request ends the doubt. A later
     /// try that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
-        let (mut attempts, mut doubt) = (Attempts::within(limit), None);
+        let mut attempts = Attempts::within(limit);
+        let mut doubt = None;
         loop {
             let error = match self.send().await {
                 result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
@@ -289,7 +292,9 @@ fn classify<T: DeserializeOwned>(
     peer: &'static str,
     response: &Response<Bytes>,
 ) -> Result<Answer<T>, CallError> {
-    let (status, headers, body) = (response.status(), response.headers(), response.body().as_ref());
+    let status = response.status();
+    let headers = response.headers();
+    let body = response.body().as_ref();
     if status.is_success() {
         let text: &[u8] = if body.is_empty() { b"null" } else { body };
         // A body that cannot be read leaves open what exactly was done.

@@ -174,7 +174,9 @@ impl Problem {
         let kind = text("type").unwrap_or_default();
         let slug =
             kind.rsplit('/').next().filter(|slug| !slug.is_empty()).unwrap_or("unspecified").to_owned();
-        let (title, detail, instance) = (text("title"), text("detail"), text("instance"));
+        let title = text("title");
+        let detail = text("detail");
+        let instance = text("instance");
         members.remove("status"); // that of the response is used
         let mut problem = Self::new(status, slug);
         if let Some(title) = title {

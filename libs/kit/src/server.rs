@@ -203,9 +203,11 @@ async fn serve_connection(
         tracing::debug!(%error, "cannot set a connection's options");
     }
     let Ok(local) = stream.local_addr().map(Local) else { return };
-    let (slot, was_answered) = (Arc::new(slot), Arc::new(AtomicBool::new(false)));
+    let slot = Arc::new(slot);
+    let was_answered = Arc::new(AtomicBool::new(false));
     let service = service_fn({
-        let (slot, was_answered) = (slot.clone(), was_answered.clone());
+        let slot = slot.clone();
+        let was_answered = was_answered.clone();
         move |mut request: Request<Incoming>| {
             // If there is a body, the request is in progress when the body is complete.
             if request.body().is_end_stream() {
@@ -220,7 +222,9 @@ async fn serve_connection(
                 .and_then(|()| identity::check(request.headers()))
                 .err()
                 .map(|why| crate::hosts::refusal(why, request.headers(), request.uri().path()));
-            let (router, slot, was_answered) = (router.clone(), slot.clone(), was_answered.clone());
+            let router = router.clone();
+            let slot = slot.clone();
+            let was_answered = was_answered.clone();
             async move {
                 let mut response = match refused {
                     Some(refusal) => refusal,
@@ -273,7 +277,8 @@ async fn refuse(mut stream: TcpStream) -> io::Result<()> {
         .detail("this port has too many connections; send the same request again")
         .to_json()
         .to_string();
-    let (media_type, len) = (problem::MEDIA_TYPE, body.len());
+    let media_type = problem::MEDIA_TYPE;
+    let len = body.len();
     let response = format!(
         "HTTP/1.1 503 Service Unavailable\r\nretry-after: 1\r\nconnection: close\r\n\
          content-type: {media_type}\r\ncontent-length: {len}\r\n\r\n{body}"

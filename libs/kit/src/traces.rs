@@ -118,7 +118,10 @@ pub fn trace_id(traceparent: &str) -> Option<&str> {
         let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         parts.next().filter(|part| part.len() == len && is_hex(part))
     };
-    let (version, trace, span, _flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
+    let version = hex(2)?;
+    let trace = hex(32)?;
+    let span = hex(16)?;
+    let _flags = hex(2)?;
     let is_set = |id: &str| id.bytes().any(|byte| byte != b'0');
     (parts.next().is_none() && version != "ff" && is_set(trace) && is_set(span)).then_some(trace)
 }
@@ -256,7 +259,9 @@ impl SpanExporter for Exporter {
         if let Err(error) = exported
             && !was_failing
         {
-            let (http, url, error) = (self.http.clone(), self.url.clone(), error.to_string());
+            let http = self.http.clone();
+            let url = self.url.clone();
+            let error = error.to_string();
             let cause = self.runtime.spawn(async move { cause::find(&http, &url, error).await }).await;
             tracing::warn!(
                 url = without_password(&self.url),
@@ -270,7 +275,8 @@ impl SpanExporter for Exporter {
 
 /// Adds what OpenTelemetry's semantic conventions define for the span of an HTTP server.
 fn describe_request(span: &mut SpanData, method: String, route: &str, status: Option<i64>) {
-    (span.name, span.span_kind) = (format!("{method} {route}").into(), SpanKind::Server);
+    span.name = format!("{method} {route}").into();
+    span.span_kind = SpanKind::Server;
     span.attributes
         .extend([KeyValue::new("http.request.method", method), KeyValue::new("url.scheme", "http")]);
     span.attributes.extend(status.map(|status| KeyValue::new("http.response.status_code", status)));

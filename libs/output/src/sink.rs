@@ -60,7 +60,8 @@ pub(crate) struct State {
 impl Sinks {
     #[expect(clippy::disallowed_methods, reason = "this is their replacement")]
     fn open() -> Self {
-        let (stdout, stderr) = (Sink::of(io::stdout().as_fd()), Sink::of(io::stderr().as_fd()));
+        let stdout = Sink::of(io::stdout().as_fd());
+        let stderr = Sink::of(io::stderr().as_fd());
         let id = |sink: &Sink| sink.file.metadata().ok().map(|file| (file.dev(), file.ino()));
         let is_shared = stdout.can_stall() && id(&stdout) == id(&stderr);
         Self { stderr: if is_shared { stdout.clone() } else { stderr }, stdout }
@@ -79,7 +80,8 @@ impl Sink {
 
     /// Starts the thread if this output needs one. Without a thread, each caller writes its own text.
     pub(crate) fn start(self: &Arc<Self>) {
-        let (mut state, sink) = (self.state(), self.clone());
+        let mut state = self.state();
+        let sink = self.clone();
         if self.can_stall() && !state.has_thread {
             let writer = thread::Builder::new().name("output".to_owned());
             state.has_thread = writer.spawn(move || sink.write_queue()).is_ok();

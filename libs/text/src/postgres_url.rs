@@ -56,7 +56,9 @@ pub fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) =
         hosts.split(',').map(host_and_port).collect::<anyhow::Result<_>>()?;
-    let (hosts, ports, database) = (hosts.join(","), ports.join(","), database.trim_start_matches('/'));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
+    let database = database.trim_start_matches('/');
 
     let mut keywords = Vec::new();
     for (key, value) in

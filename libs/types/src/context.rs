@@ -128,7 +128,8 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
         let traceparent = parse_header(&parts.headers, header::TRACEPARENT).ok().flatten();
         let fault = RequestFault::from_request_parts(parts, state).await?;
         if let Some(spec) = fault.spec.as_ref().filter(|spec| !FAULT_POINTS.contains(&spec.point.as_str())) {
-            let (point, known) = (&spec.point, FAULT_POINTS.join(", "));
+            let point = &spec.point;
+            let known = FAULT_POINTS.join(", ");
             return Err(Problem::invalid(
                 "",
                 format!("the header fault: there is no point {point}; known are {known}"),

@@ -126,7 +126,8 @@ impl fmt::Display for Money {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let exponent = self.currency.minor_digits();
         let unit = 10_i64.pow(exponent);
-        let (whole, part) = (self.amount_minor / unit, self.amount_minor % unit);
+        let whole = self.amount_minor / unit;
+        let part = self.amount_minor % unit;
         if exponent == 0 {
             write!(f, "{whole} {}", self.currency)
         } else {

@@ -76,7 +76,8 @@ fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), 
     // The dashboard always saves its own report, which has no result.
     let unused_report = args.dashboard.then(tempfile::tempdir).transpose()?;
     if let Some(folder) = &unused_report {
-        (config.dashboard, config.dashboard_port) = (true, Some(args.dashboard_port));
+        config.dashboard = true;
+        config.dashboard_port = Some(args.dashboard_port);
         config.output_dir = Some(folder.path().join("run").to_string_lossy().into_owned());
     }
     config.no_transaction_metrics = true;

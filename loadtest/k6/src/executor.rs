@@ -76,7 +76,8 @@ impl Runner<'_, '_> {
         if test.options().scenarios.iter().any(|scenario| !scenario.env.is_empty()) {
             script.attempt(|| api::set_env(test, &script.ctx, &scenario.env))?;
         }
-        let (id, has_arrivals) = (script.vu.id, matches!(scenario.executor, Executor::Arrivals(_)));
+        let id = script.vu.id;
+        let has_arrivals = matches!(scenario.executor, Executor::Arrivals(_));
         for window in &assignment.windows {
             test.sleep_until(load.start + window.start)?;
             // With an arrival rate, a VU works only during an iteration.
@@ -118,8 +119,10 @@ impl Runner<'_, '_> {
 
     fn iterate(&mut self, scenario: usize, of_scenario: u64, deadline: Instant) -> Result<(), Failure> {
         let Self { test, load, script, .. } = *self;
-        let (vu, options) = (&script.vu, test.options());
-        let (of_vu, of_vu_in_scenario) = (self.iterations.iter().sum(), self.iterations[scenario]);
+        let vu = &script.vu;
+        let options = test.options();
+        let of_vu = self.iterations.iter().sum();
+        let of_vu_in_scenario = self.iterations[scenario];
         self.iterations[scenario] += 1;
         vu.iteration.set(Some(Iteration { scenario, of_scenario, of_vu, of_vu_in_scenario }));
         script.attempt(|| script.ctx.globals().set("__ITER", of_vu))?;

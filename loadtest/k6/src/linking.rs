@@ -109,7 +109,8 @@ impl Linking {
 
     /// Returns a module and all that it imports, also indirectly.
     pub(crate) fn with_imports(&self, module: &str) -> BTreeSet<String> {
-        let (mut found, mut next) = (BTreeSet::new(), vec![module.to_owned()]);
+        let mut found = BTreeSet::new();
+        let mut next = vec![module.to_owned()];
         while let Some(module) = next.pop() {
             if found.insert(module.clone()) {
                 self.with(&module, |known| next.extend(known.imports.iter().cloned()));

@@ -186,7 +186,8 @@ impl Metric {
 
     /// Returns what the JSON output says about this metric.
     fn description(&self) -> Value {
-        let ([kind, unit], all) = (self.type_and_contains(), &self.series[0]);
+        let [kind, unit] = self.type_and_contains();
+        let all = &self.series[0];
         let selections = self.series[1..].iter().map(|Series { name, tags, .. }| {
             let suffix = &name[all.name.len() + 1..name.len() - 1];
             json!({ "name": name, "suffix": suffix, "tags": Value::from_iter(tags.iter().cloned()) })
@@ -208,9 +209,12 @@ impl Metric {
 impl Series {
     fn add(&mut self, kind: Kind, value: f64) {
         if self.samples == 0 {
-            (self.min, self.max) = (value, value);
+            self.min = value;
+            self.max = value;
         }
-        (self.min, self.max, self.last) = (self.min.min(value), self.max.max(value), value);
+        self.min = self.min.min(value);
+        self.max = self.max.max(value);
+        self.last = value;
         self.samples += 1;
         self.nonzero += u64::from(value != 0.0);
         self.sum += value;

@@ -69,7 +69,8 @@ fn each_second(test: &Test, second: u64) {
         test.log("INFO", format!("{}%, {}", test.bar.position(), test.bar.message()));
     }
     if second.is_multiple_of(THRESHOLDS_EVERY_S) {
-        let (thresholds, elapsed) = (test.options().thresholds.iter(), test.elapsed());
+        let thresholds = test.options().thresholds.iter();
+        let elapsed = test.elapsed();
         for threshold in thresholds.filter(|rule| rule.aborts_after.is_some_and(|delay| delay < elapsed)) {
             let verdict = threshold.judge(&mut test.metrics.lock(), elapsed);
             if verdict.has_samples && !verdict.is_met {

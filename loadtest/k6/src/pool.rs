@@ -48,7 +48,8 @@ impl Pool {
 
     pub(crate) fn add_vu(&self) {
         let mut state = self.state.lock();
-        (state.free, state.is_growing) = (state.free + 1, false);
+        state.free = state.free + 1;
+        state.is_growing = false;
     }
 
     /// Gives an iteration to a free VU. Returns false if there is none.
@@ -57,7 +58,8 @@ impl Pool {
         if state.free == 0 {
             return false;
         }
-        (state.free, state.due) = (state.free - 1, state.due + 1);
+        state.free = state.free - 1;
+        state.due = state.due + 1;
         self.changed.notify_one();
         true
     }

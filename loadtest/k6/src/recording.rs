@@ -107,7 +107,9 @@ impl Recording {
                 self.group(method, name, status, Some(OTHER))
             }
             None => {
-                let (method, name, error) = (method.into(), name.into(), error.map(Into::into));
+                let method = method.into();
+                let name = name.into();
+                let error = error.map(Into::into);
                 self.groups.insert_full(self.key.clone(), Arc::new(Group { method, name, status, error })).0
             }
         }

@@ -23,7 +23,8 @@ pub(crate) fn start_vus(
     while vus.len() > 0 {
         let (in_init, all_ready) = mpsc::channel::<()>();
         for assignments in vus.by_ref().take(at_once) {
-            let (id, in_init) = (test.counts.vus.fetch_add(1, Relaxed) + 1, in_init.clone());
+            let id = test.counts.vus.fetch_add(1, Relaxed) + 1;
+            let in_init = in_init.clone();
             expect_at_meetings(test, id, &assignments);
             threads.push(executor::start_vu(test, id, assignments, move |_| drop(in_init))?);
         }

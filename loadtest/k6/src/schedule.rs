@@ -87,7 +87,8 @@ fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
             let steps = if target > from { nth - from } else { from - nth + 1 };
             times.push(begin + duration * steps as u32 / from.abs_diff(target) as u32);
         }
-        (from, begin) = (target, begin + duration);
+        from = target;
+        begin = begin + duration;
     }
     times
 }
@@ -100,11 +101,13 @@ pub(crate) fn arrivals(rate: &Rate) -> impl Iterator<Item = Duration> {
     let mut next = (Duration::ZERO, per_s(rate.start), 0.0);
     let ramp = rate.stages.iter().flat_map(move |stage| {
         let (begin, from, area) = next;
-        let (to, seconds) = (per_s(stage.target), stage.duration.as_secs_f64());
+        let to = per_s(stage.target);
+        let seconds = stage.duration.as_secs_f64();
         next = (begin + stage.duration, to, area + (from + to) / 2.0 * seconds);
         (whole(area) + 1..=whole(next.2)).map(move |nth| {
             // Solves `from·t + slope·t²/2 = missing` in the form that also holds without a slope.
-            let (missing, slope) = (nth as f64 - area, (to - from) / seconds);
+            let missing = nth as f64 - area;
+            let slope = (to - from) / seconds;
             let time = 2.0 * missing / (from + (from * from + 2.0 * slope * missing).max(0.0).sqrt());
             begin + Duration::from_secs_f64(time.min(seconds))
         })

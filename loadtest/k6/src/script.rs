@@ -128,7 +128,8 @@ fn engine(vu: &Rc<Vu>) -> rquickjs::Result<Context> {
     runtime.set_memory_limit(limits::VU_HEAP_BYTES);
     runtime.set_max_stack_size(limits::JS_STACK_BYTES);
     runtime.set_loader(Imports(Rc::clone(vu)), Imports(Rc::clone(vu)));
-    let (polled, tracked) = (Rc::clone(vu), Rc::clone(vu));
+    let polled = Rc::clone(vu);
+    let tracked = Rc::clone(vu);
     runtime.set_interrupt_handler(Some(Box::new(move || polled.must_end())));
     runtime.set_host_promise_rejection_tracker(Some(Box::new(move |_, promise, reason, is_handled| {
         tracked.events.borrow_mut().track_rejection(promise, reason, is_handled);

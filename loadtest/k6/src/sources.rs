@@ -135,7 +135,8 @@ fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
 fn find_word(text: &str, from: usize, word: &str) -> Option<usize> {
     let is_letter = |c: char| c.is_alphanumeric() || c == '_';
     text[from..].match_indices(word).find_map(|(at, _)| {
-        let (before, end) = (&text[..from + at], from + at + word.len());
+        let before = &text[..from + at];
+        let end = from + at + word.len();
         if before.ends_with(is_letter) || text[end..].starts_with(is_letter) {
             return None;
         }

@@ -105,7 +105,9 @@ impl Threshold {
         let parse = || {
             let (name, operator, limit) = condition::parse(&source).filter(|parts| parts.1.symbol != "=")?;
             let stat = Stat::parse(name).filter(|_| stats.iter().any(|stat| name.starts_with(stat)))?;
-            let (source, stat_name, limit) = (source.clone(), name.to_owned(), limit.parse().ok()?);
+            let source = source.clone();
+            let stat_name = name.to_owned();
+            let limit = limit.parse().ok()?;
             Some(Self { metric, series, source, stat_name, stat, operator, limit, aborts_after })
         };
         parse().ok_or_else(|| {
@@ -116,7 +118,8 @@ impl Threshold {
     pub(crate) fn judge(&self, metrics: &mut Metrics, elapsed: Duration) -> Verdict<'_> {
         let metric = &mut metrics.all[self.metric];
         let series = &mut metric.series[self.series];
-        let (value, has_samples) = (series.stat(metric.kind, self.stat, elapsed), series.samples > 0);
+        let value = series.stat(metric.kind, self.stat, elapsed);
+        let has_samples = series.samples > 0;
         // 0 of 0 is not a rate, so k6 lets it pass. Other empty metrics count as 0.
         let is_met = self.operator.holds(value, self.limit) || (metric.kind == Kind::Rate && !has_samples);
         Verdict { threshold: self, series: series.name.clone(), value, has_samples, is_met }

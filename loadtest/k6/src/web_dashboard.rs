@@ -51,7 +51,10 @@ impl WebDashboard {
 
         let mut take =
             |key: &str| settings.remove(key).map(|(_, value)| value).filter(|value| !value.is_empty());
-        let (wanted, host, port, export) = (take(""), take("host"), take("port"), take("export"));
+        let wanted = take("");
+        let host = take("host");
+        let port = take("port");
+        let export = take("export");
         let no_effect = settings.into_values().map(|(name, _)| format!("{name} has no effect"));
         let mut warnings: Vec<_> = no_effect.collect();
         match wanted.map(|word| word.to_lowercase()).as_deref() {
@@ -61,7 +64,8 @@ impl WebDashboard {
             Some("true" | "t" | "1") => match free_port(port.as_deref()) {
                 Ok(None) => {}
                 Ok(Some(port)) => {
-                    (args.dashboard, args.dashboard_port) = (true, port);
+                    args.dashboard = true;
+                    args.dashboard_port = port;
                     let is_other = host.is_some_and(|host| host != "localhost" && host != "127.0.0.1");
                     warnings.extend(is_other.then(|| "the dashboard listens only on 127.0.0.1".to_owned()));
                 }

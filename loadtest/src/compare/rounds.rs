@@ -42,7 +42,9 @@ impl Rounds<'_> {
             let why = "this shop does not allow faults, and the round needs one";
             sides.iter_mut().for_each(|side| side.unavailable = Some(why.to_owned()));
         }
-        let (mut timelines, mut failover, mut traffic) = (Vec::new(), None, None);
+        let mut timelines = Vec::new();
+        let mut failover = None;
+        let mut traffic = None;
         match experiment {
             Experiment::LeaderFails => failover = self.cut_off_leader(&mut sides[0]).await?,
             Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
@@ -114,8 +116,10 @@ impl Rounds<'_> {
     }
 
     async fn cut_off_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
-        let (plan, progress) = (Plan { seed: self.args.seed, ..side.plan.clone() }, Progress::default());
-        let (mut goose_requests, mut course) = (None, None);
+        let plan = Plan { seed: self.args.seed, ..side.plan.clone() };
+        let progress = Progress::default();
+        let mut goose_requests = None;
+        let mut course = None;
         let send = async |arrivals| {
             let (burst, requests) =
                 attack::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
@@ -136,7 +140,8 @@ impl Rounds<'_> {
 
     async fn pause_holders(&self, sides: &mut [Side]) -> anyhow::Result<()> {
         let plan = |side: &Side| Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
-        let (plans, progress): (Vec<_>, _) = (sides.iter().map(plan).collect(), Progress::default());
+        let plans: Vec<_> = sides.iter().map(plan).collect();
+        let progress = Progress::default();
         let label = "paused-holder, until the lock expires";
         match self.meter.during(label, &progress, paused::run(self.shop, &plans, &progress)).await {
             Ok(reports) => sides.iter_mut().zip(reports).for_each(|(side, report)| side.rounds.push(report)),

@@ -73,7 +73,8 @@ pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8>
 }
 
 async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Claim) -> anyhow::Result<u8> {
-    let (mut runs, mut strategies) = (Vec::new(), args.strategies.clone());
+    let mut runs = Vec::new();
+    let mut strategies = args.strategies.clone();
     for round in 1..=args.rounds {
         for &strategy in &strategies {
             errln!("round {round}/{} {strategy}", args.rounds);
@@ -133,7 +134,8 @@ async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyho
     }
     let (outcome, traffic) = play(args, script, &target.shop, &plan).await?;
     let (events, why_incomplete) = traffic.events.audit().await;
-    let (seen, added) = (traffic.seen(), Added::to(&events));
+    let seen = traffic.seen();
+    let added = Added::to(&events);
     let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
     let doubts = [
@@ -208,13 +210,16 @@ async fn play(
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
     // Each run would overwrite these files, and none of them would have the audit.
-    (run.report_file, run.summary_export, run.out) = (Vec::new(), None, Vec::new());
+    run.report_file = Vec::new();
+    run.summary_export = None;
+    run.out = Vec::new();
     let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
     let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
     run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();
 
     let traffic = Arc::new(Traffic::new(shop, plan)?);
-    let (hook, (done, outcome)) = (Arc::clone(&traffic), tokio::sync::oneshot::channel());
+    let hook = Arc::clone(&traffic);
+    let (done, outcome) = tokio::sync::oneshot::channel();
     let _quiet = Quiet::begin()?;
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
     std::thread::spawn(move || _ = done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));

@@ -20,7 +20,8 @@ impl Rounds<'_> {
     /// Takes the side without the lock, and that with it. Returns `None` if the shop cannot run them.
     pub(super) async fn send_traffic(&self, sides: &mut [Side]) -> anyhow::Result<Option<Curve>> {
         let [none, raft] = sides else { return Ok(None) };
-        let (label, progress) = ("traffic: choosing a load that the shop can serve", Progress::default());
+        let label = "traffic: choosing a load that the shop can serve";
+        let progress = Progress::default();
         let load = match raft.unavailable.clone() {
             Some(detail) => Err(ShopError::StrategyUnavailable { detail }),
             None => self.meter.during(label, &progress, choose_load(self.shop, &raft.plan)).await,
@@ -35,7 +36,8 @@ impl Rounds<'_> {
         };
         let mut points = Vec::new();
         for &rate in &self.args.rates {
-            let (label, progress) = (format!("traffic, {rate} per second"), Progress::default());
+            let label = format!("traffic, {rate} per second");
+            let progress = Progress::default();
             let round = self.send_rate([none, raft], rate, load, &progress);
             points.push(self.meter.during(&label, &progress, round).await?);
         }
@@ -54,9 +56,11 @@ impl Rounds<'_> {
         progress: &Progress,
     ) -> anyhow::Result<Point> {
         // 1. Create the events of both sides.
-        let (shop, seed) = (self.shop, self.args.seed);
+        let shop = self.shop;
+        let seed = self.args.seed;
         let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
-        let (buyers, events) = (arrivals[0].len() as u32, arrivals[0].len() as u32 / BUYERS);
+        let buyers = arrivals[0].len() as u32;
+        let events = arrivals[0].len() as u32 / BUYERS;
         let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..anew(&side.plan) });
         let mut schedule = Vec::new();
         for (plan, times) in plans.iter().zip(&arrivals) {
@@ -81,7 +85,8 @@ impl Rounds<'_> {
             measured.push(load.measure(times, &evidence, &report, self.hall_seats()));
             side.rounds.push(report);
         }
-        let (raft, none) = (measured.remove(1), measured.remove(0));
+        let raft = measured.remove(1);
+        let none = measured.remove(0);
         Ok(Point { rate, events, none, raft })
     }
 }

@@ -51,7 +51,8 @@ impl Tables {
             let count = cells.get(of).and_then(|cell| cell.split_whitespace().next());
             let count = count.and_then(|count| count.replace(',', "").parse().ok());
             if let Some((count, cell)) = count.zip(cells.get_mut(at)) {
-                let (width, space) = (cell.trim_end().len(), &cell[cell.trim_end().len()..]);
+                let width = cell.trim_end().len();
+                let space = &cell[cell.trim_end().len()..];
                 *cell = format!("{:>width$}{space}", rate(per_second(count, seconds())));
             }
         }

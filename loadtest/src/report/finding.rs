@@ -155,7 +155,8 @@ impl ExperimentReport {
                 ),
             ),
             Experiment::LeaderFails => {
-                let (seconds, served) = (self.longest_pause_s()?, served(protected.result.rounds.first()?));
+                let seconds = self.longest_pause_s()?;
+                let served = served(protected.result.rounds.first()?);
                 return Some((
                     self.course_of_failover()?,
                     format!(

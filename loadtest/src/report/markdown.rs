@@ -81,6 +81,7 @@ fn table<'a>(title: &str, heads: &[&str], rows: impl Iterator<Item = (&'a Reques
     if rows.is_empty() {
         return rows;
     }
-    let (heads, lines) = (heads.join(" | "), " ---: |".repeat(heads.len()));
+    let lines = " ---: |".repeat(heads.len());
+    let heads = heads.join(" | ");
     format!("\n## {title}\n\n| Method | Name | {heads} |\n| --- | --- |{lines}\n{rows}")
 }

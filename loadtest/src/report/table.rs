@@ -57,7 +57,8 @@ pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
 
 fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
     let heads = ["verdict", setting].into_iter().chain(COUNTS.map(|(head, _)| head)).map(two_lines);
-    let (mut table, mut reasons) = (table_of_numbers(heads, 2), String::new());
+    let mut table = table_of_numbers(heads, 2);
+    let mut reasons = String::new();
     for (name, report) in sides {
         let mut row = vec![State::from(report.verdict).name().to_owned(), name.to_string()];
         if report.verdict != StrategyVerdict::Skipped {

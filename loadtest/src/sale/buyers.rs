@@ -71,7 +71,8 @@ impl Buyers {
         let event = &mut state.events[at];
         // In the plan, buyer `n` wants the event `n mod events`.
         let buyer = event.buyers * count as u32 + at as u32;
-        (event.buyers, event.takers) = (event.buyers + 1, event.takers + 1);
+        event.buyers = event.buyers + 1;
+        event.takers = event.takers + 1;
         if joined.is_some() || event.takers != self.capacity {
             return (buyer, None);
         }

@@ -35,9 +35,11 @@ pub(super) fn contested(plan: &Plan, records: &[Record]) -> usize {
     }
     let is_contested = |moments: &mut Vec<(f64, i64, i64)>| {
         moments.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-        let (mut waiting, mut left) = (0, i64::from(plan.capacity));
+        let mut waiting = 0;
+        let mut left = i64::from(plan.capacity);
         moments.iter().any(|&(_, arrived, tickets)| {
-            (waiting, left) = (waiting + arrived, left - tickets);
+            waiting = waiting + arrived;
+            left = left - tickets;
             left > 0 && waiting > left
         })
     };

@@ -108,7 +108,8 @@ impl<'a> Live<'a> {
 
     /// Counts the new answers. Returns `None` before the first request.
     fn now(&mut self) -> Option<Now> {
-        let (elapsed, users) = (self.sale.purchases.elapsed()?, self.sale.users());
+        let elapsed = self.sale.purchases.elapsed()?;
+        let users = self.sale.users();
         let records = self.sale.purchases.records();
         records.iter().skip(self.tally.answers).for_each(|record| self.tally.add(record));
         let recent_s = elapsed.as_secs_f64().min(RECENT_S);
@@ -160,7 +161,8 @@ impl<'a> Live<'a> {
             lines.map(|line| format!("\n\x1b[K{}", truncate_str(&line, columns, "…"))).collect();
         let [wrap_off, wrap_on] = WRAP_OFF_AND_ON;
         // Each line erases only itself, or the screen would flicker.
-        let (text, count) = (lines.concat(), lines.len());
+        let text = lines.concat();
+        let count = lines.len();
         kit_output::stderr().print(format_args!("{wrap_off}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{wrap_on}"));
         self.is_drawn = true;
     }
@@ -237,7 +239,8 @@ fn bar(tickets: u64, seats: u64, width: usize) -> String {
     let sold = tickets.min(seats) * mark / seats;
     let beyond = (tickets.saturating_sub(seats) * mark).div_ceil(seats).min(cells - mark);
     let part = |sign: &str, count: u64| style(sign.repeat(count as usize)).for_stderr();
-    let (free, rest) = (part("░", mark - sold).dim(), part(" ", cells - mark - beyond));
+    let free = part("░", mark - sold).dim();
+    let rest = part(" ", cells - mark - beyond);
     format!("{}{free}│{}{rest} ", part("█", sold).green(), part("█", beyond).red())
 }
 

@@ -69,7 +69,8 @@ pub(super) fn apply(
         Some(steps) => Some(steps),
         None => ramp(&mut config)?,
     };
-    let (mut running, mut starts) = (0, 0);
+    let mut running = 0;
+    let mut starts = 0;
     for users in steps.iter().flatten().map(|step| step.0).chain(config.users.map(|users| users as u64)) {
         ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
         starts += users.saturating_sub(running);
@@ -123,7 +124,8 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
         let per_s = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
         Ok((users as f64 * 1000.0 / per_s.context("a rate is a number of users per second, above 0")?) as u64)
     };
-    (config.users, config.no_reset_metrics) = (None, false);
+    config.users = None;
+    config.no_reset_metrics = false;
     let [increase, run, decrease] = times;
     Ok(Some(vec![
         (users, step_ms(increase, config.increase_rate.take())?),

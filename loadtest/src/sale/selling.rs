@@ -135,12 +135,14 @@ impl Selling {
         let samples =
             all.iter().map(|it| Sample { at_s: at_s(it), ms: it.latency_ms, is_error: is_error(&it.answer) });
         let mut course = Course::of(span(&all).1, samples, &changes);
-        let (mut tally, mut records) = (Tally::new(&self.plan), all.iter().peekable());
+        let mut tally = Tally::new(&self.plan);
+        let mut records = all.iter().peekable();
         for at in 0..course.intervals.len() {
             while let Some(record) = records.next_if(|record| course.position(at_s(record)) <= at) {
                 tally.add(record);
             }
-            (course.intervals[at].tickets, course.intervals[at].oversold) = (tally.tickets, tally.oversold);
+            course.intervals[at].tickets = tally.tickets;
+            course.intervals[at].oversold = tally.oversold;
         }
         let times_of = |is_wanted: fn(&Answer) -> bool| {
             let wanted = all.iter().filter(move |it| is_wanted(&it.answer));

@@ -125,7 +125,8 @@ impl Run<'_> {
             0 => self.args.time,
             seconds => Duration::from_secs(seconds.into()),
         };
-        let (tally, next_buyer) = (RefCell::new(Tally::default()), Cell::new(0));
+        let tally = RefCell::new(Tally::default());
+        let next_buyer = Cell::new(0);
         let begun = Instant::now();
         let clients = (0..clients).map(async |_| {
             while begun.elapsed() < time {

@@ -90,7 +90,8 @@ impl Client {
             // etcd's client does not retry by itself, and a request to a killed leader fails only after
             // seconds. The tries overlap, because a timeout for each would add to etcd's time.
             Self::Etcd(client) => {
-                let (mut tries, mut ticks) = (JoinSet::new(), interval(RETRY_AFTER));
+                let mut tries = JoinSet::new();
+                let mut ticks = interval(RETRY_AFTER);
                 loop {
                     tokio::select! {
                         _ = ticks.tick() => {
@@ -125,7 +126,8 @@ pub(crate) async fn run(
         Point::OwnLocks { clients } | Point::OneLock { clients } => clients,
         Point::Open { per_s } => per_s.min(OPEN_CLIENTS),
     };
-    let (name, first_term) = (cluster.name(), cluster.term().await?);
+    let name = cluster.name();
+    let first_term = cluster.term().await?;
     let clients = connect_all(cluster, count).await?;
     let begin = Instant::now() + measured / 3;
     let end = begin + measured;
@@ -178,7 +180,8 @@ pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> 
 
 /// Returns clients that have a session and a connection to the leader.
 async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Client>> {
-    let (kind, leader) = (cluster.kind(), cluster.leader().await?);
+    let kind = cluster.kind();
+    let leader = cluster.leader().await?;
     let urls = match kind {
         Kind::LockNode => cluster.urls(),
         // The fastest way: other members of etcd forward each request to the leader.
@@ -211,7 +214,8 @@ async fn run_closed(
     let mut running = JoinSet::new();
     for (at, client) in clients.iter().cloned().enumerate() {
         running.spawn(async move {
-            let (name, mut cycles) = (lock_of(at), Vec::new());
+            let name = lock_of(at);
+            let mut cycles = Vec::new();
             let mut start = Instant::now();
             while start < end {
                 client.cycle(&name).await?;
@@ -231,7 +235,8 @@ async fn run_closed(
 
 async fn run_open(clients: &[Client], per_s: u32, seed: u64, end: Instant) -> anyhow::Result<Vec<Cycle>> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let (mut running, mut cycles) = (JoinSet::new(), Vec::new());
+    let mut running = JoinSet::new();
+    let mut cycles = Vec::new();
     let mut start = Instant::now();
     for (at, client) in clients.iter().cloned().cycle().enumerate() {
         // The times between independent arrivals have an exponential distribution.

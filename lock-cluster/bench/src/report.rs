@@ -4,7 +4,8 @@ use crate::load::{Point, Sample};
 
 /// The table. `samples` has a list for each point, in it a list for each cluster, in it a sample for each round.
 pub(crate) fn table(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>>]) -> String {
-    let (p50, p99) = ("\np50 ms", "\np99 ms");
+    let p50 = "\np50 ms";
+    let p99 = "\np99 ms";
     let second = format!("{}\ncycles/s", names.get(1).unwrap_or(&"etcd"));
     let header =
         ["", "lock-node\ncycles/s", p50, p99, second.as_str(), p50, p99, "\nratio (lowest to highest)"];
@@ -61,7 +62,8 @@ pub(crate) fn notes(names: &[&str], points: &[Point], samples: &[Vec<Vec<Sample>
 /// One line about the times between the death of a leader and the next granted lock.
 pub(crate) fn failovers(name: &str, took_ms: &[f64]) -> String {
     let longest = took_ms.iter().copied().fold(0.0, f64::max);
-    let (kills, median) = (took_ms.len(), median(took_ms.to_vec()));
+    let kills = took_ms.len();
+    let median = median(took_ms.to_vec());
     format!("failover of {name}, {kills} kills: median {median:.0} ms, longest {longest:.0} ms")
 }
 
@@ -70,7 +72,8 @@ fn ratio(rounds: &[Sample], base: &[Sample], figure: fn(&Sample) -> f64) -> Stri
     let mut ratios: Vec<f64> =
         rounds.iter().zip(base).map(|(sample, base)| figure(sample) / figure(base)).collect();
     ratios.sort_by(f64::total_cmp);
-    let (lowest, highest) = (ratios[0], ratios[ratios.len() - 1]);
+    let lowest = ratios[0];
+    let highest = ratios[ratios.len() - 1];
     format!("{:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios))
 }
 

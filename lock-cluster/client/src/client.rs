@@ -86,11 +86,13 @@ impl LockClient {
         let mut has_new_session = false;
         loop {
             let attempt = Attempt::begin(&self.shared, deadline()).await?;
-            let (session, acquire_id) = (&attempt.session, attempt.id);
+            let session = &attempt.session;
+            let acquire_id = attempt.id;
             let next_try = || {
                 let wait = wait.saturating_sub(begun.elapsed());
                 let wait_ms = WaitMs::new(millis(wait).min(WAIT_MS_MAX)).unwrap_or(WaitMs::ZERO);
-                let (names, traceparent) = (names.clone(), traceparent.clone());
+                let names = names.clone();
+                let traceparent = traceparent.clone();
                 let acquire = Acquire { acquire_id, names, wait_ms, traceparent };
                 (Call::Acquire(session.id, acquire), wait + ACQUIRE_GRACE)
             };

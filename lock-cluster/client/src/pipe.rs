@@ -141,7 +141,8 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
     let mut checks = interval_at(Instant::now() + check_every, check_every);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Checks since the member was last heard: while it had calls to answer, and altogether.
-    let (mut silent_checks, mut idle_checks) = (0, 0);
+    let mut silent_checks = 0;
+    let mut idle_checks = 0;
     let mut opening: Option<Pin<Box<F>>> = None;
     let timed_out = |what: &str| Err(io::Error::new(io::ErrorKind::TimedOut, what));
     loop {

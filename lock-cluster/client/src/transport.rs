@@ -171,7 +171,8 @@ impl Transport {
         deadline: Instant,
         mut send: impl FnMut(NodeUrl) -> (F, Duration),
     ) -> Result<(Result<T, Problem>, bool), LockError> {
-        let (mut route, mut tries) = (Route::default(), Tries::new());
+        let mut route = Route::default();
+        let mut tries = Tries::new();
         let mut failure = None;
         while Instant::now() < deadline {
             let node = route.node(&self.nodes.borrow(), &mut rand::rng());
@@ -228,7 +229,8 @@ impl Transport {
             Ok(pipe) => pipe,
             Err(problem) => return Ok(Err(problem)),
         };
-        let (sent_at, begun) = (clock::now(), Instant::now());
+        let sent_at = clock::now();
+        let begun = Instant::now();
         let answer = pipe.call(call).await.ok_or("the connection has ended")?;
         if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
             self.answer_time_ms.store(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
@@ -283,7 +285,8 @@ impl Transport {
         if self.has_batching_delay {
             request = request.header("prefer", BATCHING_DELAY);
         }
-        let (request, silence) = (Arc::new(request), self.silence.clone());
+        let request = Arc::new(request);
+        let silence = self.silence.clone();
         let may_be_balanced = self.may_be_balanced.load(Ordering::Relaxed);
         let first_pause = if may_be_balanced { BALANCED_PAUSE } else { silence.check_every };
         let connect = move || connect(request.clone(), first_pause, silence.check_every);

@@ -44,7 +44,8 @@ pub(crate) async fn restore(
     if json {
         say_json(&restored)?;
     } else {
-        let (floor, last) = (restored.token_floor, backup.last_token);
+        let floor = restored.token_floor;
+        let last = backup.last_token;
         say_line(format_args!("fencing tokens continue above {floor} (the backup ends at {last})"))?;
     }
     Ok(ExitCode::SUCCESS)

@@ -42,7 +42,8 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
     match can_grant {
         Err(refused) if !refused.retryable() => Err(refused.into()),
         checked => checked.map(|()| ExitCode::SUCCESS).with_context(|| {
-            let (answering, all) = (views(&answers).count(), answers.len());
+            let answering = views(&answers).count();
+            let all = answers.len();
             format!("the cluster cannot grant locks ({answering} of {all} members answer)")
         }),
     }

@@ -118,7 +118,8 @@ impl NodeConfig {
         let config = Self { id, members: members.to_vec(), ..Self::alone(data_dir) };
         let me = config.me()?;
         let listen = |addr: &str| addr.parse().map_err(|_| ConfigError::NoAddress(addr.to_owned()));
-        let (client_addr, peer_addr) = (listen(&me.client_addr)?, listen(&me.peer_addr)?);
+        let client_addr = listen(&me.client_addr)?;
+        let peer_addr = listen(&me.peer_addr)?;
         Ok(Self { client_addr, peer_addr, ..config })
     }
 

@@ -58,7 +58,8 @@ impl Folder {
     pub(crate) async fn lost(mut self) -> String {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            let (mut folder, files) = (self.clone(), self.log.list());
+            let mut folder = self.clone();
+            let files = self.log.list();
             let checked = tokio::task::spawn_blocking(move || (folder.lost_file(&files), folder)).await;
             let Ok((lost, folder)) = checked else { continue };
             self = folder;

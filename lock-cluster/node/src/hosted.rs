@@ -61,7 +61,8 @@ impl HostedNode {
             .await
             .context("the lock cluster's member in this process did not start")?;
         let stop = CancellationToken::new();
-        let (stopped, shutdown) = (stop.clone(), shutdown.clone());
+        let stopped = stop.clone();
+        let shutdown = shutdown.clone();
         let hosting = tokio::spawn(async move {
             let ended = tokio::select! {
                 () = stopped.cancelled() => Ok(()),

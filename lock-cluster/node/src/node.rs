@@ -92,7 +92,8 @@ impl Node {
         let peer_port = service_kit::server::bind_for_flag(config.peer_addr, "--peer-addr or --member")?;
         note_free_ports(&mut config, &client_port, &peer_port)?;
         let me = config.me()?.clone();
-        let (client_url, hosts) = (me.client_url(), config.hosts.clone().and(&me.client_addr));
+        let client_url = me.client_url();
+        let hosts = config.hosts.clone().and(&me.client_addr);
 
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
@@ -104,7 +105,8 @@ impl Node {
         let snapshots = Arc::new(SnapshotDir::open(&dir.join(snapshot::FOLDER)).with_context(in_dir)?);
         let folder =
             Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
-        let (disk, log) = (log.watch.clone(), LogStore::new(Box::new(log)));
+        let disk = log.watch.clone();
+        let log = LogStore::new(Box::new(log));
         let mark = Mark::in_directory(dir);
         let refusal = mark.refusal(identity.peer_id().disk, log.state()?, snapshots.last());
         if let Some(why) = refusal.with_context(in_dir)? {
@@ -112,7 +114,8 @@ impl Node {
             anyhow::bail!("member {} must not start: {why}.\n{}", me.id, steps_to_rejoin(&me, &mark));
         }
 
-        let (replica, clock) = (Arc::new(Replica::default()), Arc::new(ClusterClock::default()));
+        let replica = Arc::new(Replica::default());
+        let clock = Arc::new(ClusterClock::default());
         let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
         let key = Key::new(config.peer_secret.as_ref());
         let members = nodes(&config.members);

@@ -40,7 +40,9 @@ pub(crate) fn check(
     ports: [(Port, Option<&str>); 2],
     resolve: impl Fn(&str) -> Option<SocketAddr>,
 ) -> anyhow::Result<Option<String>> {
-    let (mut doubts, mut flags, mut is_refused) = (Vec::new(), Vec::new(), false);
+    let mut doubts = Vec::new();
+    let mut flags = Vec::new();
+    let mut is_refused = false;
     for (port, flag) in ports {
         let addr = flag.unwrap_or(port.of(own));
         let is_name = !is_loopback(addr) && !is_unspecified(addr);

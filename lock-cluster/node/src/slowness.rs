@@ -45,7 +45,8 @@ impl Slowness {
         self.slow = if is_news { self.slow + 1 } else { 0 };
         self.in_time = if time > self.limit { 0 } else { self.in_time.saturating_add(1) };
         if self.slow >= self.slow_in_a_row {
-            (self.reported, self.slow) = (Some(time), 0);
+            self.reported = Some(time);
+            self.slow = 0;
             return Some(Change::Slower);
         }
         self.reported.take_if(|_| self.in_time >= IN_TIME_IN_A_ROW).map(|_| Change::InTime)

@@ -66,7 +66,8 @@ impl World {
         let all: BTreeSet<Endpoint> = self.ids().collect();
         for _ in 0..RESTORE_TRIES {
             if let Some(leader) = self.leader() {
-                let (service, wanted) = (leader.service().clone(), all.clone());
+                let service = leader.service().clone();
+                let wanted = all.clone();
                 let change = async move { set_voters(&service, wanted).await };
                 let changed = Scope::spawn(Some(leader.scope().clone()), change).await;
                 if matches!(changed, Ok(Ok(()))) && voters(leader.service()) == all {
@@ -89,7 +90,8 @@ impl World {
             recorder.record(ADMIN, Observation::Looks(look, name.clone()));
             let looked = name.clone();
             let read = move |member: &Member| -> BoxFuture<'static, _> {
-                let (service, name) = (member.service().clone(), looked.clone());
+                let service = member.service().clone();
+                let name = looked.clone();
                 Box::pin(async move { service.read(|state| state.lock(name.as_str())).await })
             };
             let mut tries = 0..3;
@@ -103,7 +105,8 @@ impl World {
                 recorder.record(ADMIN, Observation::Breaks(token));
                 let command = Command::Break { name, fencing_token: FencingToken::new(token) };
                 let propose = move |member: &Member| -> BoxFuture<'static, _> {
-                    let (service, command) = (member.service().clone(), command.clone());
+                    let service = member.service().clone();
+                    let command = command.clone();
                     Box::pin(async move { service.propose(command).await })
                 };
                 let mut tries = 0..1;

@@ -88,7 +88,8 @@ impl Size {
 fn seeds(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
     let number = |text: &str| text.parse::<u64>().context("a seed is a number");
     let (from, to) = text.split_once("..").unwrap_or((text, text));
-    let (from, to) = (number(from)?, number(to.trim_start_matches('='))?);
+    let from = number(from)?;
+    let to = number(to.trim_start_matches('='))?;
     ensure!(from <= to, "there is no seed from {from} to {to}");
     Ok(from..=to)
 }
@@ -129,7 +130,8 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
         }
     });
     let (failed, counts) = total.into_inner().expect("no thread panics while it counts");
-    let (runs, seconds) = (seeds.count(), began.elapsed().as_secs_f64());
+    let runs = seeds.count();
+    let seconds = began.elapsed().as_secs_f64();
     println!("{runs} seeds in {seconds:.1} s, {failed} with violations");
     println!("{}", text(&counts));
     failed > 0

@@ -268,7 +268,8 @@ impl Call {
             drop(Scope::spawn(Some(member.scope().clone()), async move { drop(work.await) }));
         }
         let (cancel, mut cancelled) = oneshot::channel::<()>();
-        let (work, answers) = (serve(&member), network.clone());
+        let work = serve(&member);
+        let answers = network.clone();
         let working = async move {
             let cancelled = async {
                 if (&mut cancelled).await.is_err() {

@@ -45,7 +45,8 @@ impl World {
         let (committed, mut first) = mpsc::unbounded_channel();
         while self.elapsed() - began < PROGRESS_MAX {
             for member in self.ids().filter_map(|id| self.network.member(id)) {
-                let (service, committed) = (member.service().clone(), committed.clone());
+                let service = member.service().clone();
+                let committed = committed.clone();
                 let propose =
                     async move { service.propose(Command::Expire).await.map(|_| committed.send(())) };
                 drop(Scope::spawn(Some(member.scope().clone()), propose));

@@ -201,7 +201,8 @@ impl World {
     fn start_client(&mut self, id: Endpoint) {
         let caller = Caller::new(self.network.clone(), id, self.nodes(), self.rng.random());
         let scope = Scope::new(name(id), self.drift());
-        let (recorder, names) = (self.recorder.clone(), self.names.clone());
+        let recorder = self.recorder.clone();
+        let names = self.names.clone();
         self.clients.insert(id, Client::start(caller, self.rng.random(), scope, recorder, names));
     }
 

@@ -27,7 +27,8 @@ const SHOP_WITHIN: Duration = Duration::from_secs(300);
 
 /// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other lists name.
 pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
-    let (mut shop, deadline) = (ShopAudit::default(), Instant::now() + SHOP_WITHIN);
+    let mut shop = ShopAudit::default();
+    let deadline = Instant::now() + SHOP_WITHIN;
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
     for (name, peer) in
         [("the ledger", gateway), ("billing", billing), ("checkout", checkout), ("inventory", inventory)]
@@ -99,7 +100,8 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
         holds.filter(|id| !known.contains(id)).filter_map(|id| PaymentId::parse(id).ok()).collect();
     if !others.is_empty() {
         let more = tokio::join!(look_up(&others, payments_of(billing)), look_up(&others, ledger_of(gateway)));
-        (payments, ledger) = (both(payments, more.0), both(ledger, more.1));
+        payments = both(payments, more.0);
+        ledger = both(ledger, more.1);
     }
 
     let billing = payments.map(|parts: Vec<BillingRecords>| {

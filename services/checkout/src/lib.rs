@@ -55,7 +55,8 @@ const OPEN_WRITERS_EVERY: Duration = Duration::from_secs(20);
 
 /// Connects to the database and puts the parts together. Nothing listens yet, and no worker runs.
 pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::Result<Checkout> {
-    let (service, budget) = (&config.service, config.lock_wait + config.budget);
+    let service = &config.service;
+    let budget = config.lock_wait + config.budget;
     let driving = Driving {
         // A process that starts again under the same name is another driver.
         claimed_by: format!("{}/{}", service.instance, uuid::Uuid::now_v7()),
@@ -63,7 +64,8 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         // A drive takes its budget, and then at most the time of its remaining steps: one waits for a lock.
         silence_max: budget + config.lock_wait + WORK * 4,
     };
-    let (http, guards) = (http_client(), config.locks.guards(&service.instance));
+    let http = http_client();
+    let guards = config.locks.guards(&service.instance);
     Ok(Checkout {
         store: Store::open(&service.database_url, driving).await?,
         inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?
@@ -136,7 +138,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let recovery =
         Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into()).run();
     // Purchases without a client get as much time as requests in progress. Recovery finishes what remains.
-    let (tasks, stopping) = (checkout.tasks.clone(), shutdown.clone());
+    let tasks = checkout.tasks.clone();
+    let stopping = shutdown.clone();
     let drives = async move {
         stopping.cancelled().await;
         tasks.drain(DRAIN).await;

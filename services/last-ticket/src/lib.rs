@@ -148,8 +148,10 @@ impl Shop {
         started?;
         // While a request is in a critical section of inventory, other buyers wait. With its own thread it does not wait for the rest of
         // the shop, which sells more under `raft`. The front door's thread answers more buyers when an event is sold out.
-        let (inventory, front_door) = (self.start_thread("inventory")?, self.start_thread("front-door")?);
-        let (main, stop) = (Handle::current(), || self.shutdown.clone());
+        let inventory = self.start_thread("inventory")?;
+        let front_door = self.start_thread("front-door")?;
+        let main = Handle::current();
+        let stop = || self.shutdown.clone();
         // The lock of the data folder protects only the databases in that folder.
         let run = config.server_url().map(|_| ShopRun::random());
         // One after the other: the first instance of a service creates its database.

@@ -15,7 +15,8 @@ pub(crate) struct OwnThread {
 impl OwnThread {
     pub(crate) fn start(name: &str) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (handle, (alive, dropped)) = (runtime.handle().clone(), oneshot::channel());
+        let handle = runtime.handle().clone();
+        let (alive, dropped) = oneshot::channel();
         thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(dropped))?;
         Ok(Self { runtime: handle, _alive: alive })
     }

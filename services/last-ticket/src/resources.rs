@@ -49,7 +49,8 @@ impl Resources {
         let may_move = |flag: &str| flag != "--port" && may_move(flag);
         // Named ports first, because one of them may be the default of another flag.
         flags.sort_by_key(|(flag, _)| may_move(flag));
-        let (mut reserved, mut moved) = (Vec::new(), Vec::new());
+        let mut reserved = Vec::new();
+        let mut moved = Vec::new();
         for (flag, ports) in flags {
             if !may_move(flag) {
                 let ip = if flag == "--port" { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };

@@ -146,19 +146,22 @@ impl Service {
         let (member, start) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, member, .. } = *args;
-                let (service, cluster) = (&config.service, &mut config.guard.cluster);
+                let service = &config.service;
+                let cluster = &mut config.guard.cluster;
                 let member = member.start(service, inventory::MIGRATIONS, cluster, shutdown);
                 (member.await?, inventory::start(config, stop))
             }
             Self::Billing(args) => {
                 let Hosting { mut config, member, .. } = *args;
-                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let service = &config.service;
+                let cluster = &mut config.locks.cluster;
                 let member = member.start(service, billing::MIGRATIONS, cluster, shutdown);
                 (member.await?, billing::start(config, stop))
             }
             Self::Checkout(args) => {
                 let Hosting { mut config, member, .. } = *args;
-                let (service, cluster) = (&config.service, &mut config.locks.cluster);
+                let service = &config.service;
+                let cluster = &mut config.locks.cluster;
                 let member = member.start(service, checkout::MIGRATIONS, cluster, shutdown);
                 (member.await?, checkout::start(config, stop))
             }

@@ -59,7 +59,8 @@ impl Bench {
     /// Connects to the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
     pub(crate) async fn open(args: &LabArgs, needs_own: bool, start_shop: StartShop) -> anyhow::Result<Self> {
         let say = |word: Word| word[args.lang as usize];
-        let (pager, mut own) = (Pager::new(args), None);
+        let pager = Pager::new(args);
+        let mut own = None;
         let target = args.target.as_deref().map(input::http_url).transpose().map_err(anyhow::Error::msg)?;
         let url = match &target {
             Some(url) if !needs_own => url.clone(),

@@ -177,7 +177,8 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
 
     outln!("{}\n\n{}", lab::title(number, &page, lang), guess::question(&page));
     let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
-    let (lab, program) = (plan::Part::Lab(number), lang.keep_in(program()));
+    let lab = plan::Part::Lab(number);
+    let program = lang.keep_in(program());
     outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program, lang));
     outln!("{}", lab.what_follows(&program, lang));
     Ok(match effect {
@@ -188,7 +189,8 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
 
 /// Reads the value of `--guess`.
 fn offered(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
-    let (last, letter) = (page.guesses.len(), options::letter(page.guesses.len()));
+    let last = page.guesses.len();
+    let letter = options::letter(page.guesses.len());
     options::chosen(guess, &page.guesses).context(tr!(
         lang,
         "--guess is a letter from A to {letter}, or a number from 1 to {last}",

@@ -26,10 +26,12 @@ const EVENTS: u32 = 4;
 
 /// Lab 9: locks in opposite order block each other.
 pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let (ana, ben) = (client(bench, "Ana", TTL).await?, client(bench, "Ben", TTL).await?);
+    let ana = client(bench, "Ana", TTL).await?;
+    let ben = client(bench, "Ben", TTL).await?;
     let run = RunId::fresh();
     let [a, b] = ["a", "b"].map(|seat| format!("seat/{run}/{seat}"));
-    let (only_a, only_b) = ([a.clone()], [b.clone()]);
+    let only_a = [a.clone()];
+    let only_b = [b.clone()];
 
     let first = tokio::try_join!(ana.acquire(&only_a, WAIT), ben.acquire(&only_b, WAIT))?;
     let second = tokio::join!(ana.acquire(&only_b, WAIT), ben.acquire(&only_a, WAIT));
@@ -97,7 +99,8 @@ async fn sell_all(bench: &Bench, strategy: Strategy) -> anyhow::Result<(usize, D
 pub(crate) async fn holder_killed(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let (short, long, in_go) =
         tokio::join!(next_waits(bench, 2), next_waits(bench, 5), next_waits_in_go(bench));
-    let (short, long) = (short?, long?);
+    let short = short?;
+    let long = long?;
     let session = |seconds, wait| vec![format!("{} {seconds} s", bench.say(SESSION)), time(wait)];
     let mut rows = vec![vec![String::new(), bench.say(NEXT_WAITS)], session(2, short), session(5, long)];
     rows.extend(in_go.iter().map(|wait| vec!["article.go".to_owned(), time(*wait)]));

@@ -12,7 +12,9 @@ pub(crate) fn all(lang: Lang) -> Vec<(Vec<String>, usize)> {
 }
 
 fn sell(order: u8, lang: Lang) -> (Vec<String>, usize) {
-    let (mut free, mut sold, mut seen) = (1, 0, [None; 2]);
+    let mut free = 1;
+    let mut sold = 0;
+    let mut seen = [None; 2];
     let mut steps = Vec::new();
     for step in 0..4 {
         let buyer = usize::from((order >> step) & 1 == 0);

@@ -33,7 +33,9 @@ pub(crate) struct Pager {
 
 impl Pager {
     pub(crate) fn new(args: &LabArgs) -> Self {
-        let (lang, is_interactive, is_in_workshop) = (args.lang, args.is_interactive(), args.is_in_workshop);
+        let lang = args.lang;
+        let is_interactive = args.is_interactive();
+        let is_in_workshop = args.is_in_workshop;
         Self { lang, is_interactive, is_in_workshop, unread: AtomicUsize::new(0) }
     }
 

@@ -53,7 +53,8 @@ pub(crate) async fn lock_expired(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Resu
     let answers = try_join_all(pairs.into_iter().flatten().flatten().map(Stepper::finish)).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), bench.say(REFUSED_BY)]];
-    let (mut results, mut scenes) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut scenes = Vec::new();
     for (at, (name, ..)) in SALES.into_iter().enumerate() {
         let [ana, ben] = [ANA, BEN].map(|buyer| bench.outcome(&answers[2 * at + buyer]));
         rows.push(vec![bench.say(name), ana, ben, bench.say(refused_by(&steps[at]))]);
@@ -120,7 +121,8 @@ async fn play(bench: &Bench, plans: &[Plan], pairs: &mut [Pair]) -> anyhow::Resu
 }
 
 async fn send(bench: &Bench, plan: &Plan, buyer: usize, stop: Stop) -> anyhow::Result<Stepper<Answer>> {
-    let (shop, order) = (bench.shop.clone(), plan.burst_order(buyer as u32));
+    let shop = bench.shop.clone();
+    let order = plan.burst_order(buyer as u32);
     let purchase = |headers| async move { buy_to_the_end(&shop, &order, headers).await };
     Ok(Stepper::start(&bench.shop, stop, purchase).await?)
 }

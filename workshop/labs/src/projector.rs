@@ -84,7 +84,8 @@ pub(crate) fn scene(
     audit: &AuditReport,
 ) -> Option<Value> {
     let column = |buyer: usize| {
-        let (mut own, mut numbers) = (Vec::new(), [None; 5]);
+        let mut own = Vec::new();
+        let mut numbers = [None; 5];
         for (number, &(_, step)) in (1_u32..).zip(steps).filter(|(_, (of, _))| *of == buyer) {
             let step = step?;
             numbers[step.position()] = Some(number);

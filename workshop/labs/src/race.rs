@@ -134,7 +134,8 @@ fn guess_for_sold(sold: i64) -> usize {
 /// strategies oversold that promise nothing.
 async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<Option<i64>> {
     let mut rows = vec![vec![String::new(), bench.say(SEATS), bench.say(SOLD), bench.say(OVERSOLD)]];
-    let (mut seen, mut first) = (true, None);
+    let mut seen = true;
+    let mut first = None;
     for &(name, strategy) in rounds {
         let mut round = bench.round(strategy).await?;
         for _ in 1..TRIES {

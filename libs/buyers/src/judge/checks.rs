@@ -28,7 +28,8 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
     checks.insert("I9".into(), answers(evidence));
     checks.insert(SEEN_201.into(), seen_201(evidence));
     if evidence.plan.storm.is_some() || evidence.plan.clicks > 1 {
-        let (burst, storm) = (&evidence.burst.records, &evidence.storm);
+        let burst = &evidence.burst.records;
+        let storm = &evidence.storm;
         let requests = burst.len() + storm.len();
         let one_answer = match storm::wrong_duplicates(burst) + storm::wrong_duplicates(storm) {
             0 => pass(format!(

@@ -48,7 +48,8 @@ impl Subject {
 impl Promises {
     /// Returns the promises of a round. The lock without a check makes them only if no holder can be paused.
     pub(super) fn of(evidence: &Evidence, may_pause: bool) -> Self {
-        let (seats, money) = (evidence.plan.strategy, evidence.charge_strategy());
+        let seats = evidence.plan.strategy;
+        let money = evidence.charge_strategy();
         let purchases = money.never_charges_twice() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
         Self {
             seats: seats.never_oversells()

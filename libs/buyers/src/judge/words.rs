@@ -66,7 +66,8 @@ fn numbers(report: &RoundReport) -> String {
 }
 
 pub(super) fn reason_of_strategy(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
-    let (n, of_all) = (rounds.len(), plural(rounds.len(), "round"));
+    let n = rounds.len();
+    let of_all = plural(rounds.len(), "round");
     let how_often = |what: &str, number: fn(&RoundReport) -> i64| {
         let times = rounds.iter().filter(|r| number(r) > 0).count();
         let median = median(rounds.iter().map(|r| number(r) as f64));

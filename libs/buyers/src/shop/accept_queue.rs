@@ -65,7 +65,8 @@ impl AcceptQueue {
         let mut group = self.group.lock();
         group.push(place);
         if group.len() == self.group_len {
-            let (places, check) = (std::mem::take(&mut *group), self.http.head(&self.health_url));
+            let places = std::mem::take(&mut *group);
+            let check = self.http.head(&self.health_url);
             tokio::spawn(async move {
                 // What is wrong with the shop shows in the answers to the purchases.
                 let _ = check.send().await;

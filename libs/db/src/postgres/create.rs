@@ -56,7 +56,8 @@ async fn create(hosts: &Hosts) -> anyhow::Result<()> {
 
 /// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each role use it.
 async fn connect_to_another(hosts: &Hosts) -> anyhow::Result<(PgConnection, &str)> {
-    let (name, mut causes) = (hosts.database(), Vec::new());
+    let name = hosts.database();
+    let mut causes = Vec::new();
     let others: Vec<_> =
         ["postgres"].into_iter().chain(spelling::prefixes(name)).chain(["template1"]).collect();
     for other in others {

@@ -99,7 +99,9 @@ impl Hosts {
 
     /// With `only_reads`, a single host need not accept writes.
     pub(super) async fn open(&self, only_reads: bool) -> Result<Opened<PgConnection>, NotConnected> {
-        let (first, count, mut causes) = (self.first.load(Relaxed), self.options.len(), Vec::new());
+        let first = self.first.load(Relaxed);
+        let count = self.options.len();
+        let mut causes = Vec::new();
         for at in (first..count).chain(0..first) {
             let mut attempt = Attempt { first: &self.first, next: (at + 1) % count };
             causes.push(match timeout(self.connect_max, self.start_session(at)).await {

@@ -128,7 +128,9 @@ impl Parameters {
     /// Returns the options for each host, in their order.
     pub(super) fn hosts(&self) -> anyhow::Result<Vec<PgConnectOptions>> {
         let list = |key| self.get(key).map_or(Vec::new(), |list| list.split(',').collect());
-        let (names, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
+        let names = list("host");
+        let addresses = list("hostaddr");
+        let ports = list("port");
         let count = names.len().max(addresses.len()).max(1);
         ensure!([0, 1, count].contains(&ports.len()), "there must be one port, or as many ports as hosts");
         ensure!(

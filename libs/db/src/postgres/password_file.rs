@@ -20,7 +20,8 @@ impl Login<'_> {
     /// has its own.
     pub(super) fn password(&self, file: Option<&str>) -> Option<String> {
         let lines: Vec<_> = read(file)?.lines().filter(|line| !line.starts_with('#')).map(fields).collect();
-        let (port, clean) = (self.port.to_string(), spelling::clean(self.database));
+        let port = self.port.to_string();
+        let clean = spelling::clean(self.database);
         for database in once(self.database).chain(once(clean.as_str())).chain(spelling::prefixes(&clean)) {
             for host in self.hosts {
                 let wanted = [*host, port.as_str(), database, self.user];
@@ -58,7 +59,9 @@ fn is_private(owner: u32, mode: u32) -> bool {
 
 /// Splits a line at its colons. A backslash makes the next character an ordinary one.
 fn fields(line: &str) -> Vec<String> {
-    let (mut fields, mut field, mut characters) = (Vec::new(), String::new(), line.chars());
+    let mut fields = Vec::new();
+    let mut field = String::new();
+    let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match character {
             ':' => fields.push(std::mem::take(&mut field)),

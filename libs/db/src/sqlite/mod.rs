@@ -145,7 +145,8 @@ impl SqliteDb {
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         crate::__read!(self, c => sqlx::query("select 1").execute(c).await)?;
         let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?.connection;
-        let (path, has_refused) = (self.path.clone(), writer.has_refused());
+        let path = self.path.clone();
+        let has_refused = writer.has_refused();
         let checked = tokio::task::spawn_blocking(move || room::check(&path, has_refused)).await;
         checked
             .map_err(|_| sqlx::Error::WorkerCrashed)?

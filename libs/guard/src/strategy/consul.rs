@@ -71,7 +71,8 @@ impl Consul {
             request = request.bearer_auth(token.expose());
         }
         let response = request.send().await.map_err(|error| causes(&error))?;
-        let (status, index) = (response.status(), response.headers().get("x-consul-index"));
+        let status = response.status();
+        let index = response.headers().get("x-consul-index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or_default();
         let text = response.text().await.map_err(|error| error.to_string())?;
         match serde_json::from_str(&text) {

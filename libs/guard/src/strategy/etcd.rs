@@ -92,7 +92,8 @@ fn key_of(lease: &str, name: &str) -> Answer<String> {
 
 /// Returns the request for all keys under a name, the oldest first. `0` is the character after `/`.
 fn queue_of(name: &str) -> Value {
-    let (first, end) = (STANDARD.encode(format!("{name}/")), STANDARD.encode(format!("{name}0")));
+    let first = STANDARD.encode(format!("{name}/"));
+    let end = STANDARD.encode(format!("{name}0"));
     json!({ "key": first, "range_end": end, "sort_target": "CREATE", "sort_order": "ASCEND" })
 }
 

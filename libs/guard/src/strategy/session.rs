@@ -118,7 +118,9 @@ impl<S: LockServer> Sessions<S> {
             why = self.keep_alive(&place.session, &[], CHECK_EVERY) => return Err(unavailable(why)),
         };
         place.is_held = true;
-        let (sessions, session, names) = (self.clone(), place.session.clone(), names.to_vec());
+        let sessions = self.clone();
+        let session = place.session.clone();
+        let names = names.to_vec();
         let keeper = tokio::spawn(async move {
             while !session.time_left().is_zero() {
                 let why = sessions.keep_alive(&session, &names, sessions.server.ttl() / 4).await;

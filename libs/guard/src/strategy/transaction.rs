@@ -67,7 +67,8 @@ impl SectionTransaction {
     ) -> Result<Self, GuardError> {
         let db = db.filter(|db| db.engine() == Engine::Postgres).ok_or_else(needs_postgres)?.clone();
         let deadline = Instant::now() + wait;
-        let (first_statements, front) = (String::new(), Mutex::default());
+        let first_statements = String::new();
+        let front = Mutex::default();
         let mut this = Self { db, strategy, opening, first_statements, wait, deadline, open: None, front };
         // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
         if let Some(lock) = opening.lock {
@@ -117,7 +118,8 @@ impl SectionTransaction {
         loop {
             // 0 would mean to wait for ever.
             let wait_ms = self.deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-            let (level, first) = (self.opening.level.sql(), &self.first_statements);
+            let level = self.opening.level.sql();
+            let first = &self.first_statements;
             let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
             match self.db.begin_with(&begin).await {
                 // Requests that wait for other locks can occupy the connections, so this is part of the wait.

@@ -50,7 +50,8 @@ impl Health {
 
     /// Records a response to any request.
     pub(super) fn note_response(&mut self, now: Instant) {
-        (self.answered_at, self.missed_checks) = (now, 0);
+        self.answered_at = now;
+        self.missed_checks = 0;
     }
 
     /// Records any request without a response.
@@ -89,7 +90,8 @@ impl Health {
     }
 
     fn set(&mut self, status: Status, reason: &str) {
-        (self.status, self.reason) = (status, Some(reason.to_owned()));
+        self.status = status;
+        self.reason = Some(reason.to_owned());
     }
 }
 

@@ -113,7 +113,9 @@ impl Instance {
         let from = health.status;
         change(&mut health);
         if health.status != from {
-            let (url, to, detail) = (input::without_password(&self.url), health.status, &health.reason);
+            let url = input::without_password(&self.url);
+            let to = health.status;
+            let detail = &health.reason;
             tracing::info!(%url, ?from, ?to, detail, "the health of an instance changed");
         }
     }

@@ -117,7 +117,8 @@ impl Search {
 
     /// Returns nothing if another sample has added the instance meanwhile, or if the list is full.
     pub(super) fn add(&self, identity: &Identity) -> Option<Arc<Instance>> {
-        let (service, address) = (self.name.service, identity.address);
+        let service = self.name.service;
+        let address = identity.address;
         if self.known.borrow().has(|known| known.is_same_instance(identity)) {
             return None;
         }

@@ -144,7 +144,8 @@ fn begin_trace(mut request: Request) -> Request {
 
 /// Opens the span of a request. The handler records the empty fields that it knows.
 fn span(service: &'static str, instance: &str, request: &Request) -> Span {
-    let (route, trace_id) = (route(request), traces::trace_id_in(request.headers()));
+    let route = route(request);
+    let trace_id = traces::trace_id_in(request.headers());
     // Each further field costs time in each request. A log that has only warnings gets those that name the request.
     if !traces::is_exported() && !tracing::enabled!(Level::INFO) {
         return tracing::error_span!(
@@ -199,7 +200,9 @@ fn become_parent(mut request: Request) -> Request {
 }
 
 fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> Response + use<> {
-    let (started, method, route) = (Instant::now(), request.method().clone(), route(request).to_owned());
+    let started = Instant::now();
+    let method = request.method().clone();
+    let route = route(request).to_owned();
     metrics.in_flight.inc();
     let in_flight = Decrement(metrics.clone());
     move |response| {

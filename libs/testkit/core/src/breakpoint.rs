@@ -69,7 +69,8 @@ impl Breakpoint {
     }
 
     async fn set(urls: &[String], point: &str, pause: bool) -> Self {
-        let (http, name) = (service_kit::http_client(), uuid::Uuid::new_v4().to_string());
+        let http = service_kit::http_client();
+        let name = uuid::Uuid::new_v4().to_string();
         let urls: Vec<_> = urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
         let orders = Orders { wait_at: vec![point.to_owned()], pause, drop_reply_at: None };
         let (count, waiting) = watch::channel(order(&http, &urls, &orders).await);

@@ -138,7 +138,8 @@ impl LockServer {
 /// crash of the machine.
 fn command(name: &str, ports: &[u16], flags: &str, dir: &Path) -> Command {
     let [port, second, third] = ports else { panic!("a server has three ports") };
-    let (url, peers) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{second}"));
+    let url = format!("http://127.0.0.1:{port}");
+    let peers = format!("http://127.0.0.1:{second}");
     let (program, args) = match name {
         "redis" => ("redis-server", format!("--bind 127.0.0.1 --port {port} --save --appendonly no")),
         "etcd" => (

@@ -85,7 +85,8 @@ impl Tool {
             };
             unsuitable.get_or_insert(format!("{} {why}", path.display()));
         }
-        let (Self { program, oldest: [major, minor], advice, .. }, why) = (self, unsuitable);
+        let Self { program, oldest: [major, minor], advice, .. } = self;
+        let why = unsuitable;
         let newer = if self.newest.is_none() { " or newer" } else { "" };
         let why = why.as_deref().unwrap_or("it is not installed");
         Err(format!("{program} {major}.{minor}{newer} ({why}); {advice}"))

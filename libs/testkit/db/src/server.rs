@@ -115,7 +115,8 @@ impl Drop for Database {
         let Server::Shared { admin_url } = &self.server else {
             return;
         };
-        let (admin_url, name) = (admin_url.clone(), self.name.clone());
+        let admin_url = admin_url.clone();
+        let name = self.name.clone();
         // In a separate thread with its own runtime, because the test's runtime may have ended.
         let cleaned = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

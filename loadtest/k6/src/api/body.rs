@@ -60,7 +60,8 @@ fn multipart(fields: &[(String, Value)], boundary: &str) -> Result<Vec<u8>> {
         let mut head = format!("--{boundary}\r\nContent-Disposition: form-data; name={}", quote(name));
         let content = match as_file(value) {
             Some(file) => {
-                let (name, kind) = (text(&file.get("filename")?)?, text(&file.get("content_type")?)?);
+                let name = text(&file.get("filename")?)?;
+                let kind = text(&file.get("content_type")?)?;
                 head += &format!("; filename={}\r\nContent-Type: {kind}", quote(&name));
                 bytes(&file.get("data")?)?
             }

@@ -35,7 +35,8 @@ pub(super) fn compile<'js>(call: &Call<'js>, path: &str) -> Result<Function<'js>
 pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
     let modules: Object = state(call)?.get("modules")?;
     if !modules.contains_key(path)? {
-        let (body, module) = (compile(call, path)?, Object::new(call.ctx.clone())?);
+        let body = compile(call, path)?;
+        let module = Object::new(call.ctx.clone())?;
         let exports = Object::new(call.ctx.clone())?;
         module.set("exports", exports.clone())?;
         // In a cycle, the other file gets the exports as far as they exist.
@@ -53,7 +54,8 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
 /// Declares an ES module that runs the file at its place in the order of the imports, and passes its exports on.
 pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let linking = &call.vu.test.sources.linking;
-    let (version, mut source) = (linking.version(), "const all = import.meta.run();".to_owned());
+    let version = linking.version();
+    let mut source = "const all = import.meta.run();".to_owned();
     for (at, name) in linking.names(path).iter().enumerate() {
         let name = json!(name);
         let _ = write!(
@@ -61,9 +63,11 @@ pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> 
             "let v{at}; export {{ v{at} as {name} }}; import.meta.bind(all, {name}, (v) => v{at} = v);"
         );
     }
-    let (module, path) = (Module::declare(call.ctx.clone(), path, source)?, path.to_owned());
+    let module = Module::declare(call.ctx.clone(), path, source)?;
+    let path = path.to_owned();
     let run = call.function(move |call| {
-        let (exports, linking) = (run(call, &path)?, &call.vu.test.sources.linking);
+        let exports = run(call, &path)?;
+        let linking = &call.vu.test.sources.linking;
         linking.add_all_names(&path, exports.keys().flatten());
         if linking.version() != version {
             return Err(call.error(format!("the exports of {path} are known only now")));

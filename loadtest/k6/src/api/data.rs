@@ -30,14 +30,16 @@ const TRAPS: [(&str, Trap); 5] = [
 
 fn shared_array<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("new SharedArray()")?;
-    let (name, arrays) = (call.text(0)?, &call.vu.test.shared_arrays);
+    let name = call.text(0)?;
+    let arrays = &call.vu.test.shared_arrays;
     // The lock is not held while the function runs, because that may create another array.
     if !arrays.lock().contains_key(&name) {
         let elements = create(call)?;
         arrays.lock().entry(name.clone()).or_insert(elements);
     }
     let elements = Arc::clone(&arrays.lock()[&name]);
-    let (target, traps) = (Array::new(call.ctx.clone())?.into_object(), Object::new(call.ctx.clone())?);
+    let target = Array::new(call.ctx.clone())?.into_object();
+    let traps = Object::new(call.ctx.clone())?;
     target.set("length", elements.len())?;
     for (name, trap) in TRAPS {
         let elements = Arc::clone(&elements);

@@ -33,7 +33,9 @@ pub(super) fn install<'js>(call: &Call<'js>) -> Result<()> {
 /// Takes bytes, their encoding, and whether more will follow. Returns the text, whether a byte was wrong, and the number of
 /// bytes at the end that belong to an unfinished character.
 fn decode<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let (bytes, encoding, is_stream) = (bytes(&call.arg(0))?, call.text(1)?, is_truthy(&call.arg(2))?);
+    let bytes = bytes(&call.arg(0))?;
+    let encoding = call.text(1)?;
+    let is_stream = is_truthy(&call.arg(2))?;
     let (mut text, mut is_wrong, unfinished) = match encoding.as_str() {
         "utf-16le" => from_utf16(&bytes, u16::from_le_bytes),
         "utf-16be" => from_utf16(&bytes, u16::from_be_bytes),

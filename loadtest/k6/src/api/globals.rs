@@ -21,7 +21,8 @@ const CONSOLE: &Functions = &[
 ];
 
 pub(crate) fn install_globals(vu: &Rc<Vu>, ctx: &Ctx) -> Result<()> {
-    let (call, globals) = (Call::new(vu, ctx), ctx.globals());
+    let call = Call::new(vu, ctx);
+    let globals = ctx.globals();
     set_env(&vu.test, ctx, &[])?;
     globals.set("__VU", vu.id)?;
     globals.set("global", globals.clone())?;

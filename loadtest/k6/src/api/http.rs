@@ -78,8 +78,10 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         responses.set(&key, ())?;
         queue.push_back((key, batch_item(call, request)?));
     }
-    let (vu, options) = (&call.vu, &call.vu.test.options().http);
-    let (mut open, mut ended): (Vec<(String, Transfer)>, _) = (Vec::new(), Vec::new());
+    let vu = &call.vu;
+    let options = &call.vu.test.options().http;
+    let mut open: Vec<(String, Transfer)> = Vec::new();
+    let mut ended = Vec::new();
     while !(queue.is_empty() && open.is_empty()) {
         let has_room = |params: &Params| {
             // The requests for a meeting point leave at once, however many they are.

@@ -27,7 +27,8 @@ impl Resolver for Imports {
         name: &str,
         _: Option<ImportAttributes<'js>>,
     ) -> Result<String> {
-        let (call, sources) = (Call::new(&self.0, ctx), &self.0.test.sources);
+        let call = Call::new(&self.0, ctx);
+        let sources = &self.0.test.sources;
         let module = find(&call, base, name)
             .map_err(|why| call.error(format!("{}: {why}", sources.locate(&[name]))))?;
         sources
@@ -75,7 +76,8 @@ pub(super) fn running_file(call: &Call) -> Result<String> {
 
 pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("require()")?;
-    let (name, files) = (call.text(0)?, call.files_on_stack()?);
+    let name = call.text(0)?;
+    let files = call.files_on_stack()?;
     let base = files.first().unwrap_or(&call.vu.test.sources.main);
     // A library may try a module of Node.js inside `try`. But k6 would load its own modules, and a URL.
     let k6_has_it = name.starts_with("k6/") || name.starts_with("https://");
@@ -167,7 +169,8 @@ fn learn_name(call: &Call, error: Error) -> Error {
     if !error.is_exception() {
         return error;
     }
-    let (thrown, sources) = (call.ctx.catch(), &call.vu.test.sources);
+    let thrown = call.ctx.catch();
+    let sources = &call.vu.test.sources;
     let message = thrown.as_exception().and_then(|error| error.message()).unwrap_or_default();
     let missing = message.strip_prefix("Could not find export '").and_then(|rest| rest.strip_suffix('\''));
     let Some((name, module)) = missing.and_then(|rest| rest.split_once("' in module '")) else {

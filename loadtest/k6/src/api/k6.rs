@@ -31,7 +31,8 @@ fn check<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     if !call.arg(1).is_object() {
         return Err(call.error("check() needs a value and an object with checks"));
     }
-    let (group, mut tags) = (call.vu.group(), tags(&call.arg(2))?);
+    let group = call.vu.group();
+    let mut tags = tags(&call.arg(2))?;
     let mut all_passed = true;
     for (name, condition) in members(&call.arg(1))? {
         validate(call, &name, condition.as_function())?;

@@ -138,7 +138,8 @@ pub(super) fn download_advice(url: &str) -> String {
 fn summary<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
         ("textSummary", |call| {
-            let (mut data, options) = (call.json(0)?, call.json(1)?);
+            let mut data = call.json(0)?;
+            let options = call.json(1)?;
             for name in ["summaryTrendStats", "summaryTimeUnit"] {
                 if let (Some(old), Some(new)) =
                     (data.pointer_mut(&format!("/options/{name}")), options.get(name))

@@ -17,7 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Reads URL, body and parameters. As in k6, a mistake in them gives a response with an error, not an exception.
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
     call.not_in_init("a request")?;
-    let (vu, options) = (&call.vu, &call.vu.test.options().http);
+    let vu = &call.vu;
+    let options = &call.vu.test.options().http;
     let mut params = Params {
         method: method.to_owned(),
         url: String::new(),

@@ -123,7 +123,8 @@ fn json<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         }
         return response.get(PARSED);
     }
-    let (body, path) = (bytes(&body)?, call.text(0)?);
+    let body = bytes(&body)?;
+    let path = call.text(0)?;
     // The library assumes valid JSON.
     let valid = serde_json::from_slice::<&serde_json::value::RawValue>(&body).ok();
     match valid.map(|body| gjson::get(body.get(), &path)).filter(gjson::Value::exists) {
@@ -145,7 +146,8 @@ fn timings<'js>(call: &Call<'js>, reply: &Reply) -> Result<Object<'js>> {
 }
 
 fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
-    let (request, sent) = (Object::new(call.ctx.clone())?, transfer.sent.first());
+    let request = Object::new(call.ctx.clone())?;
+    let sent = transfer.sent.first();
     request.set("method", sent.map_or(transfer.params.method.as_str(), |sent| sent.method.as_str()))?;
     request.set("url", &transfer.first_url)?;
     if let Some(sent) = sent {

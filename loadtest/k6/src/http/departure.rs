@@ -104,7 +104,8 @@ impl Departure {
         group.start_last_step();
 
         let rest = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
-        let (rest, record) = (rest.unwrap_or_default(), group.record.request());
+        let rest = rest.unwrap_or_default();
+        let record = group.record.request();
         let (beginning, last_step) = if rest.is_empty() {
             drop(beginning);
             let _ = last_step.await;
@@ -121,7 +122,8 @@ impl Departure {
 
 impl Group {
     fn start_last_step(&self) {
-        let (last_steps, all_begun) = (std::mem::take(&mut *self.last_steps.lock()), self.all_begun.clone());
+        let last_steps = std::mem::take(&mut *self.last_steps.lock());
+        let all_begun = self.all_begun.clone();
         if !last_steps.is_empty() {
             tokio::spawn(async move {
                 let _ = tokio::time::timeout(limits::MEETING_BEGIN, all_begun.closed()).await;
@@ -169,7 +171,8 @@ impl Body for HeldBody {
             if let Some(last_step) = &mut self.last_step {
                 let _ = ready!(last_step.poll_unpin(cx));
             }
-            (self.last_step, size) = (None, self.rest.len());
+            self.last_step = None;
+            size = self.rest.len();
             self.record.complete();
         }
         Poll::Ready((size > 0).then(|| Ok(Frame::data(self.rest.split_to(size)))))

@@ -32,7 +32,8 @@ pub(super) fn encodings(headers: &HeaderMap) -> Vec<Encoding> {
 /// Returns the unpacked body. It is longer than `limit` only if it was cut off.
 pub(super) fn unpack(mut body: Vec<u8>, encodings: &[Encoding], limit: usize) -> io::Result<Vec<u8>> {
     for encoding in encodings {
-        let (mut packed, mut unpacked) = (&body[..], Vec::new());
+        let mut packed = &body[..];
+        let mut unpacked = Vec::new();
         let mut read = |decoder: &mut dyn Read| {
             decoder
                 .take((limit + 1 - unpacked.len()) as u64)

@@ -70,11 +70,14 @@ impl GroupRecord {
 
 impl RequestRecord {
     pub(super) fn begin(&self) {
-        let (mut stage, group) = (self.stage.lock(), &self.group);
+        let mut stage = self.stage.lock();
+        let group = &self.group;
         if matches!(*stage, Stage::Prepared) {
             *stage = Stage::Begun(group.first_begun.get_or_init(Instant::now).elapsed());
-            let (mut counts, mut evidence) = (group.open.lock(), group.evidence.lock());
-            let (open, most) = (counts.0 + 1, counts.1);
+            let mut counts = group.open.lock();
+            let mut evidence = group.evidence.lock();
+            let open = counts.0 + 1;
+            let most = counts.1;
             *counts = (open, most.max(open));
             evidence.sent += 1;
             evidence.overlapping_groups += u64::from(open == 2 && most < 2);

@@ -228,8 +228,8 @@ fn stages<'a>(
         return Err(scenario.invalid(format!("a ramp has 1 to {} stages", limits::STAGES)));
     }
     let read = |mut stage: Field<'a>| {
-        let (duration, target) =
-            (stage.require("duration", Field::duration)?, stage.require("target", target)?);
+        let duration = stage.require("duration", Field::duration)?;
+        let target = stage.require("target", target)?;
         stage.warn_of_rest()?;
         Ok(Stage { duration, target })
     };

@@ -43,7 +43,8 @@ impl File {
             .map_err(failed)?;
         let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(failed)?;
         let id = metadata.map_or((0, 0), |it| (it.dev(), it.ino()));
-        let ((queue, pieces), (ended, result)) = (mpsc::sync_channel(OUTPUT_PIECES), mpsc::channel());
+        let (queue, pieces) = mpsc::sync_channel(OUTPUT_PIECES);
+        let (ended, result) = mpsc::channel();
         let is_packed = path.ends_with(".gz");
         let write = move || match file {
             None => copy(&pieces, &mut Stdout),

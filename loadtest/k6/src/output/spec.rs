@@ -37,7 +37,8 @@ impl Spec {
         } else {
             settings.push(("fileName", text));
         }
-        let (mut path, mut time) = ("file.csv", TimeFormat::Unix);
+        let mut path = "file.csv";
+        let mut time = TimeFormat::Unix;
         for (key, value) in settings.into_iter().filter(|(_, value)| !value.is_empty()) {
             match key {
                 "fileName" => path = value,

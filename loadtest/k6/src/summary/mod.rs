@@ -116,7 +116,8 @@ pub(crate) fn write(
 }
 
 fn values(test: &Test, kind: Kind, series: &mut Series) -> Value {
-    let (passes, fails) = (series.nonzero, series.samples - series.nonzero);
+    let passes = series.nonzero;
+    let fails = series.samples - series.nonzero;
     let mut of = |stat| match series.stat(kind, stat, test.elapsed()) {
         // A count is `10`, not `10.0`.
         value if value == value as i64 as f64 => json!(value as i64),
@@ -140,6 +141,7 @@ fn group(metrics: &Metrics, name: &str, path: &str) -> Value {
         let path = format!("{path}::{name}");
         json!({ "name": name, "id": id(&path), "path": path, "passes": check.passes, "fails": check.fails })
     });
-    let (groups, checks): (Value, Value) = (groups.collect(), checks.collect());
+    let groups: Value = groups.collect();
+    let checks: Value = checks.collect();
     json!({ "name": name, "path": path, "id": id(path), "groups": groups, "checks": checks })
 }

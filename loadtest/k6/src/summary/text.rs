@@ -31,7 +31,8 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
         for Verdict { threshold, series, value, has_samples, is_met } in verdicts {
             let value = amount(data, &data["metrics"][series], *value);
             let remark = if *has_samples { "" } else { " (no samples)" };
-            let (source, stat) = (&threshold.source, &threshold.stat_name);
+            let source = &threshold.source;
+            let stat = &threshold.stat_name;
             text += &format!("    {} '{source}' {stat}={value}{remark}\n", mark(*is_met));
         }
     }
@@ -67,11 +68,14 @@ pub(crate) fn junit(data: &Value, suite: &str) -> String {
     let escape = |text: &str| {
         text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
     };
-    let (mut cases, mut tests, mut failures) = (String::new(), 0, 0);
+    let mut cases = String::new();
+    let mut tests = 0;
+    let mut failures = 0;
     for (name, metric) in members(&data["metrics"]) {
         for (source, verdict) in members(&metric["thresholds"]) {
             let failure = if verdict["ok"] == true { "" } else { "<failure message=\"failed\"/>" };
-            (tests, failures) = (tests + 1, failures + usize::from(!failure.is_empty()));
+            tests = tests + 1;
+            failures = failures + usize::from(!failure.is_empty());
             cases +=
                 &format!("<testcase name=\"{} - {}\">{failure}</testcase>\n", escape(name), escape(source));
         }
@@ -82,7 +86,8 @@ pub(crate) fn junit(data: &Value, suite: &str) -> String {
 }
 
 fn check_totals(data: &Value, all: &Value) -> String {
-    let (passes, fails) = (number(&all["passes"]), number(&all["fails"]));
+    let passes = number(&all["passes"]);
+    let fails = number(&all["fails"]);
     let count = passes + fails;
     let per_s = count * 1000.0 / number(&data["state"]["testRunDurationMs"]);
     let share = |part: f64| json!({ "type": "rate", "values": { "rate": part / count, "passes": part, "fails": count - part } });
@@ -95,7 +100,8 @@ fn check_totals(data: &Value, all: &Value) -> String {
 fn checks(group: &Value, indent: &str) -> String {
     let mut text = String::new();
     for check in items(&group["checks"]) {
-        let (passes, fails) = (number(&check["passes"]), number(&check["fails"]));
+        let passes = number(&check["passes"]);
+        let fails = number(&check["fails"]);
         text += &format!("{indent}{} {}\n", mark(fails == 0.0), name_of(check));
         if fails > 0.0 {
             let percent = (100.0 * passes / (passes + fails)).floor();

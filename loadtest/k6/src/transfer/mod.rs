@@ -43,7 +43,9 @@ enum Next {
 
 impl Transfer {
     pub(crate) fn start(test: &Test, outbox: &Rc<Outbox>, params: Params) -> Self {
-        let (first_url, sent, outbox) = (params.url.clone(), Vec::with_capacity(1), Rc::clone(outbox));
+        let first_url = params.url.clone();
+        let sent = Vec::with_capacity(1);
+        let outbox = Rc::clone(outbox);
         let mut transfer = Self { params, first_url, sent, reply: Reply::default(), outbox, pending: None };
         match transfer.params.mistake.take() {
             Some(mistake) => transfer.reply = mistake.into(),
@@ -166,7 +168,8 @@ impl Transfer {
     /// Counts the reply. There is no request if it could not be sent.
     fn record(&self, test: &Test, request: Option<&Request>) {
         let Self { params, reply, .. } = self;
-        let (status, code) = (reply.status.to_string(), reply.error_code().to_string());
+        let status = reply.status.to_string();
+        let code = reply.error_code().to_string();
         let url = with_stars(&params.url);
         let name = params.name().unwrap_or(&url);
         let is_expected = params.expected.as_ref().map(|expected| is_expected(expected, reply.status));

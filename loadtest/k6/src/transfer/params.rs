@@ -73,7 +73,8 @@ impl Params {
         };
         let method: Method = self.method.parse().map_err(NoResponse::other)?;
         let mut headers = HeaderMap::new();
-        let (login, cookies) = (take_login(&mut url), self.cookie_header(&url));
+        let login = take_login(&mut url);
+        let cookies = self.cookie_header(&url);
         let all = (login.as_deref().map(|login| ("authorization", login)).into_iter())
             .chain(self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())))
             .chain(cookies.as_deref().map(|cookies| ("cookie", cookies)));
@@ -109,7 +110,8 @@ impl Params {
         let to = from.join(&String::from_utf8_lossy(reply.location()?.as_bytes())).ok()?;
         self.redirects = self.redirects.checked_sub(1)?;
         if reply.status <= 303 && self.method != "HEAD" {
-            (self.method, self.body) = ("GET".to_owned(), Bytes::new());
+            self.method = "GET".to_owned();
+            self.body = Bytes::new();
         }
         // Credentials are for the host that the script has named.
         if to.host() != from.host() {

@@ -58,7 +58,8 @@ impl Answers {
         });
         let Some(status) = answer.status else { return };
         self.answered += 1;
-        let (purchase, label) = (self.busy.hasher().hash_one(purchase), answer.label());
+        let purchase = self.busy.hasher().hash_one(purchase);
+        let label = answer.label();
         if let Some(reason) = &answer.detail {
             // The reason may quote the script, and goes to a terminal.
             let printable = || reason.chars().filter(|c| !c.is_control()).take(REASON_LEN_MAX).collect();
@@ -82,7 +83,8 @@ impl Answers {
     /// Returns the reasons why a clean audit would not show that the strategy works. `sold` is what the audits have counted, if
     /// they could.
     pub(super) fn doubts(&self, sold: Option<i64>) -> Vec<String> {
-        let (sent, mut doubts) = (self.sent, Vec::new());
+        let sent = self.sent;
+        let mut doubts = Vec::new();
         let mut turned_away = self.turned_away.clone();
         self.busy.values().for_each(|label| *turned_away.entry(label.clone()).or_default() += 1);
         if !turned_away.is_empty() {

@@ -55,7 +55,8 @@ impl Events {
     /// Blocks the thread of a VU until the event has its first audit.
     pub(super) fn before_purchase(&self, id: EventId) {
         self.note(id.clone(), || {
-            let (shop, (sender, before)) = (self.shop.clone(), mpsc::channel());
+            let shop = self.shop.clone();
+            let (sender, before) = mpsc::channel();
             self.runtime.spawn(async move {
                 sender.send(tokio::time::timeout(FIRST_AUDIT_WAIT, first_audit(&shop, id)).await)
             });
@@ -72,7 +73,8 @@ impl Events {
     pub(super) async fn audit(&self) -> (Vec<Audited>, Option<String>) {
         let events = std::mem::take(&mut *self.events());
         let is_within_limit = events.len() <= EVENTS_MAX;
-        let (mut ids, mut befores) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut befores = Vec::new();
         let mut is_down = false;
         for (id, before) in events {
             let before = before.get().cloned().unwrap_or(Before::Unknown);

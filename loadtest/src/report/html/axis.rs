@@ -33,7 +33,8 @@ impl Axis {
 
     /// Returns an axis that ends at this value, and not at a tick.
     pub(super) fn until(label: &'static str, end: f64) -> Self {
-        let (mut axis, end) = (Self::with_fractions(label, [end]), end.max(0.001));
+        let mut axis = Self::with_fractions(label, [end]);
+        let end = end.max(0.001);
         axis.ticks.retain(|tick| *tick <= end);
         Self { end, ..axis }
     }

@@ -91,7 +91,8 @@ impl Plot {
 
 /// Returns the path through these positions. It has a gap at each `None`, and a single position becomes a dot.
 pub(super) fn line(positions: impl Iterator<Item = Option<(f64, f64)>>) -> String {
-    let (mut path, mut is_drawing) = (String::new(), false);
+    let mut path = String::new();
+    let mut is_drawing = false;
     for position in positions {
         match position {
             Some((x, y)) if is_drawing => path += &format!("L{x} {y}"),

@@ -22,7 +22,8 @@ impl LockState {
     }
 
     pub(super) fn expire(&mut self, changes: &mut Changes) -> Reply {
-        let (mut sessions, mut waits) = (0, 0);
+        let mut sessions = 0;
+        let mut waits = 0;
         while let Some(&(end, session_id)) = self.index.session_ends.first()
             && end < self.now
         {

@@ -51,7 +51,8 @@ impl LockState {
             return Err(Refusal::TooManySessions);
         }
         let expires_at = self.now.plus_ms(ttl.get());
-        let (acknowledged, acquisitions) = (None, BTreeMap::new());
+        let acknowledged = None;
+        let acquisitions = BTreeMap::new();
         let session = Session { ttl, label, expires_at, acknowledged, acquisitions };
         self.sessions.insert(session_id, session);
         self.index.session_ends.insert((expires_at, session_id));

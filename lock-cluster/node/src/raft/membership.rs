@@ -42,7 +42,8 @@ impl<R: ServiceRt> Consensus<R> {
     pub(crate) async fn add_learner(&self, member: &Member) -> Result<(), Problem> {
         // First, because a cluster that has just moved calls no member that is missing from its list.
         self.record_addresses().await;
-        let (peer_addr, client_url) = (member.peer_addr.clone(), member.client_url());
+        let peer_addr = member.peer_addr.clone();
+        let client_url = member.client_url();
         // The disk is recorded when the leader has seen it.
         let node = PeerNode { peer_addr, client_url, disk: None, cluster: self.cluster() };
         // The command may be repeated after the member has announced another address for clients.

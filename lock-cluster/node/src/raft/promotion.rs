@@ -53,7 +53,8 @@ impl<R: ServiceRt> Consensus<R> {
                     if took <= self.timing.election_timeout() {
                         return Ok(());
                     }
-                    (trial, last_trial_took) = (None, Some(took));
+                    trial = None;
+                    last_trial_took = Some(took);
                 }
             }
             if R::since(began) > CATCH_UP_DEADLINE {

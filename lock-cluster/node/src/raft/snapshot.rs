@@ -82,7 +82,8 @@ impl SnapshotDir {
 
 impl SnapshotStore for SnapshotDir {
     fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>> {
-        let (dir, stored) = (self.dir.clone(), self.stored.clone());
+        let dir = self.dir.clone();
+        let stored = self.stored.clone();
         let save = move || -> io::Result<()> {
             let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
             let last = snapshot.meta.last_log_id;
@@ -141,7 +142,8 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
 }
 
 fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
-    let (file, mut beginning) = (File::open(dir.join(FILE))?, Vec::new());
+    let file = File::open(dir.join(FILE))?;
+    let mut beginning = Vec::new();
     (&file).take(MAGIC.len() as u64 + 8).read_to_end(&mut beginning)?;
     Ok((file.metadata()?.len(), beginning))
 }
@@ -163,7 +165,8 @@ fn parse(mut file: Bytes) -> Result<Snapshot, &'static str> {
     if file.len() < MAGIC.len() + 8 || file.split_to(MAGIC.len()) != MAGIC[..] {
         return Err("it does not begin like a snapshot");
     }
-    let (header_bytes, header_crc) = (file.get_u32_le() as usize, file.get_u32_le());
+    let header_bytes = file.get_u32_le() as usize;
+    let header_crc = file.get_u32_le();
     if file.len() < header_bytes {
         return Err("it ends inside its header");
     }

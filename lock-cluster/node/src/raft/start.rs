@@ -69,7 +69,8 @@ impl<R: ServiceRt> Consensus<R> {
             addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),
             silence: Arc::new(|| Duration::ZERO),
         };
-        let (timers, stopping) = (Timers::new(consensus.clone()), consensus.stopping.clone());
+        let timers = Timers::new(consensus.clone());
+        let stopping = consensus.stopping.clone();
         drop(R::spawn(async move { drop(R::select2(stopping.cancelled(), timers.run()).await) }));
         Ok(consensus)
     }

@@ -81,7 +81,8 @@ impl<R: ServiceRt> Batcher<R> {
             let without_caller: Vec<Command> = without_caller.map(|(command, _)| command.clone()).collect();
             let failed = self.collector.failed.clone();
             let submitted = self.submit(commands).await;
-            let (consensus, faults) = (self.consensus.clone(), self.faults.clone());
+            let consensus = self.consensus.clone();
+            let faults = self.faults.clone();
             let late_entries = late_entries.clone();
             let finish = async move {
                 let mut committing = pin!(async { consensus.outcome(submitted?).await });

@@ -288,7 +288,8 @@ impl AbandonOnDrop {
     /// That time begins again while this leader has no majority, because it refuses a repetition then.
     fn later<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
-        let (queue, abandon) = (self.queue.clone(), self.command());
+        let queue = self.queue.clone();
+        let abandon = self.command();
         drop(R::spawn(async move {
             let mut began = R::now();
             while R::since(began) < consensus.timing.scale(REPEAT_WITHIN) {
@@ -357,7 +358,8 @@ mod test_support {
         pub(crate) fn fill_up(&self) -> Vec<AbandonOnDrop> {
             let Inner { replica, queue, .. } = &*self.inner;
             let waiting = (0..).map_while(|id| {
-                let (session_id, delivery) = (SessionId::new(uuid::Uuid::nil()), Delivery::new(id));
+                let session_id = SessionId::new(uuid::Uuid::nil());
+                let delivery = Delivery::new(id);
                 replica.register(session_id, AcquireId::new(id), delivery, u64::MAX)?;
                 let mut waiting =
                     AbandonOnDrop::new(replica, queue, session_id, AcquireId::new(id), delivery);

@@ -71,7 +71,8 @@ impl Caller {
         };
         let call = call.clone();
         let serve = move |member: &Member| -> BoxFuture<'static, Answer> {
-            let (service, call) = (member.service().clone(), call.clone());
+            let service = member.service().clone();
+            let call = call.clone();
             Box::pin(async move { service.answer(call).await })
         };
         self.ask(kind, time, give_up, serve).await
@@ -133,7 +134,8 @@ impl Caller {
         kind: Kind,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
     ) -> Result<T, Problem> {
-        let (way, mut is_repeated) = ((self.me, node), false);
+        let way = (self.me, node);
+        let mut is_repeated = false;
         loop {
             let flow = self.network.flow(way);
             let silence = async {

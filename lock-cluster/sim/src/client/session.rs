@@ -47,7 +47,8 @@ impl Session {
         assert!(matches!(opened.answer, Ok(Done::Opened(_))), "{:?}", opened.answer);
         let rules = rules::Session::new(id, ttl_ms, opened.sent_at);
         let inner = Inner { true_lost_at: true_moment(rules.lost_at()), rules, is_over: false };
-        let (inner, changed) = (Mutex::new(inner), Notify::new());
+        let inner = Mutex::new(inner);
+        let changed = Notify::new();
         let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, changed });
         // A task of the world: a paused client also stops relying on its session, because it reads its clock before it
         // does anything else.

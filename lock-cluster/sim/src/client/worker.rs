@@ -48,7 +48,8 @@ struct Worker<'a> {
 impl Worker<'_> {
     /// Acquires, holds and releases locks. Returns the acquire.
     async fn attempt(&self) -> Call {
-        let (names, wait_ms) = (self.some_names(), self.some_wait());
+        let names = self.some_names();
+        let wait_ms = self.some_wait();
         self.record(Observation::Acquires(self.observed(), names.clone()));
         let acquire = Call::Acquire(
             self.session.id,

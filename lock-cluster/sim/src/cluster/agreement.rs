@@ -98,7 +98,8 @@ impl Observer for Witness {
 
     fn restored(&self, index: Option<u64>, state: &LockState) {
         state.check_invariants();
-        let (hash, node) = (hash_state(state), self.node);
+        let hash = hash_state(state);
+        let node = self.node;
         let mut inner = self.agreement.inner();
         inner.restored += 1;
         inner.trace.note(&[node, index.unwrap_or_default(), hash, 0x5a], || {

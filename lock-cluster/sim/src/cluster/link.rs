@@ -156,7 +156,8 @@ impl RaftNetworkV2<C> for Link {
             return Err(unreachable("no answer"));
         }
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
-            let (raft, rpc) = (member.raft(), rpc.clone());
+            let raft = member.raft();
+            let rpc = rpc.clone();
             Box::pin(async move { raft.append_entries(rpc).await })
         };
         let answer = self.call("append", SINGLE_REQUEST_DEADLINE, serve).await?;
@@ -166,7 +167,8 @@ impl RaftNetworkV2<C> for Link {
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
-            let (raft, rpc) = (member.raft(), rpc.clone());
+            let raft = member.raft();
+            let rpc = rpc.clone();
             Box::pin(async move { raft.vote(rpc).await })
         };
         self.connected(self.call("vote", option.hard_ttl(), serve)).await
@@ -178,7 +180,8 @@ impl RaftNetworkV2<C> for Link {
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
-            let (raft, rpc) = (member.raft(), rpc.clone());
+            let raft = member.raft();
+            let rpc = rpc.clone();
             Box::pin(async move { raft.pre_vote(rpc).await })
         };
         self.connected(self.call("pre-vote", option.hard_ttl(), serve)).await
@@ -190,7 +193,8 @@ impl RaftNetworkV2<C> for Link {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
-            let (raft, rpc) = (member.raft(), rpc.clone());
+            let raft = member.raft();
+            let rpc = rpc.clone();
             Box::pin(async move { raft.handle_transfer_leader(rpc).await.map_err(RaftError::<C>::Fatal) })
         };
         self.connected(self.call("transfer", option.hard_ttl(), serve)).await
@@ -205,7 +209,8 @@ impl RaftNetworkV2<C> for Link {
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let fits = self.spares.network.fits(self.spares.way, || snapshot.snapshot.len());
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
-            let (raft, snapshot) = (member.raft(), snapshot.clone());
+            let raft = member.raft();
+            let snapshot = snapshot.clone();
             Box::pin(async move {
                 raft.install_full_snapshot(vote, snapshot).await.map_err(RaftError::<C>::Fatal)
             })

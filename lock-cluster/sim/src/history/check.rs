@@ -117,8 +117,10 @@ impl Check {
     fn answered(&mut self, attempt: Attempt, verdict: Verdict) -> Result<(), String> {
         let state = self.attempt(attempt);
         let before = state.answer.replace(verdict);
-        let (released, releases, floor, names) =
-            (state.released, state.releases, state.floor, state.names.clone());
+        let released = state.released;
+        let releases = state.releases;
+        let floor = state.floor;
+        let names = state.names.clone();
         match (before, verdict) {
             (_, Verdict::Granted(token)) if released => {
                 return Err(format!("{attempt} was released, and granted again under {token}"));

@@ -40,7 +40,8 @@ fn with_state<T>(use_state: impl FnOnce(&mut State) -> T) -> T {
 /// Runs a simulation until `main` has ended, and then drops all its tasks.
 pub(super) fn run<T>(seed: u64, main: impl Future<Output = T>) -> T {
     let mut pool = LocalPool::new();
-    let (rng, spawner) = (SmallRng::seed_from_u64(seed), pool.spawner());
+    let rng = SmallRng::seed_from_u64(seed);
+    let spawner = pool.spawner();
     STATE.set(Some(State { now: Duration::ZERO, timers: BTreeMap::new(), timers_made: 0, rng, spawner }));
     let mut main = pin!(main);
     let woken = Arc::new(Woken(AtomicBool::new(true)));

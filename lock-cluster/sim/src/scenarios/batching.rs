@@ -27,7 +27,8 @@ pub fn hand_overs(seed: u64, count: u64) -> u64 {
             let (session_id, acquire_id) = holder;
             service.propose(Command::Release { session_id, acquire_id }).await.expect("there is a leader");
             waiting.await.expect("it gets the lock");
-            (holder, other) = (other, (session_id, AcquireId::new(acquire_id.get() + 1)));
+            holder = other;
+            other = (session_id, AcquireId::new(acquire_id.get() + 1));
         }
         service.status().last_log_index.unwrap_or(0) - before.unwrap_or(0)
     })
@@ -52,7 +53,8 @@ pub fn keep_alives(seed: u64) -> (u64, Duration) {
         }
         let pause = Duration::from_millis(1);
         let keep_alive = |session_id| {
-            let (service, command) = (service.clone(), Command::KeepAlive { session_id, acknowledged: None });
+            let service = service.clone();
+            let command = Command::KeepAlive { session_id, acknowledged: None };
             SimRt::spawn(async move { service.propose(command).await })
         };
         let before = service.status().last_log_index;

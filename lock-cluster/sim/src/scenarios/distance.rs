@@ -50,7 +50,8 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
     SimRt::with_seed(seed).block_on(async {
         let (mut world, leader) = start_nodes_at(site, seed, 3).await;
         let command = || {
-            let (service, began) = (leader.service().clone(), true_ns());
+            let service = leader.service().clone();
+            let began = true_ns();
             Scope::spawn(Some(leader.scope().clone()), async move {
                 service.propose(Command::Expire).await.ok().map(|_| Duration::from_nanos(true_ns() - began))
             })
@@ -71,7 +72,8 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
         times.sort();
         let had_election = world.statuses().iter().any(|status| status.term > term);
 
-        let (id, lost_at) = (leader.id(), world.elapsed());
+        let id = leader.id();
+        let lost_at = world.elapsed();
         match loss {
             Loss::Crash => world.crash(id).await,
             Loss::Stop => {

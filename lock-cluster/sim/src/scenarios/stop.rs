@@ -50,7 +50,8 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
             Mishap::PauseAll => followers.iter().for_each(|&follower| world.pause(follower)),
         }
 
-        let (began, scope) = (world.elapsed(), leader.scope().clone());
+        let began = world.elapsed();
+        let scope = leader.scope().clone();
         Scope::spawn(Some(scope), async move { leader.hand_over().await }).await.expect("no panic");
         world.crash(id).await;
         Stop { took: world.elapsed() - began, has_successor: world.leader().is_some() }

@@ -29,7 +29,8 @@ impl Payments {
         terms: &Terms,
         client: &ClientConnection,
     ) -> Result<Begun, PaymentError> {
-        let (id, strategy) = (payment.payment_id.as_str(), terms.charge_strategy);
+        let id = payment.payment_id.as_str();
+        let strategy = terms.charge_strategy;
 
         // 1. Lock the payment. The lock ends with this function, so a slow card gateway holds no lock.
         let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);

@@ -23,7 +23,8 @@ impl Request {
         if !matches!(error, PaymentError::Guard(_)) {
             // The section's read may have added a row to the table `fence`, which no payment will use.
             // Delete it in the background: the database may be down, and the answer should not wait.
-            let (db, id) = (self.payments.store.db.clone(), self.id.clone());
+            let db = self.payments.store.db.clone();
+            let id = self.id.clone();
             self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
         }
         let if_missing = match error {

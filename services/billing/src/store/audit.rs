@@ -60,7 +60,8 @@ impl Store {
             Ok((payments, refunds.build_query_as().fetch_all(&mut *c).await?))
         })?;
 
-        let (mut payments, mut conflicts) = (Vec::new(), Vec::new());
+        let mut payments = Vec::new();
+        let mut conflicts = Vec::new();
         let mut refunds: HashMap<String, Vec<RefundRow>> = HashMap::new();
         for row in refund_rows.into_iter().filter_map(|row| row.or_note("refund", &mut conflicts)) {
             refunds.entry(row.refund.attempt_id.clone()).or_default().push(row);
@@ -95,7 +96,8 @@ impl Store {
 
 impl PaymentRow {
     fn conflict(&self, refunds: &[RefundRow]) -> Option<String> {
-        let (payment, refunds) = (&self.payment, refunds.iter().map(|row| &row.refund));
+        let payment = &self.payment;
+        let refunds = refunds.iter().map(|row| &row.refund);
         let accepted = refunds.clone().filter(|refund| refund.status != RefundStatus::Refused);
         let sum =
             accepted.clone().fold(0_i64, |sum, refund| sum.saturating_add(refund.amount.amount_minor()));

@@ -22,7 +22,8 @@ impl Store {
 
     /// Writes the first row of a payment, unless the fence of the payment refuses it under `rule`.
     pub(crate) async fn insert(&self, rule: WriteRule, payment: &Payment) -> sqlx::Result<fence::Write> {
-        let (id, attempt_id) = (payment.payment_id.as_str(), payment.attempt_id.as_str());
+        let id = payment.payment_id.as_str();
+        let attempt_id = payment.attempt_id.as_str();
         let row = NewRow::of("payment")
             .set("attempt_id", attempt_id)
             .set("payment_id", id)

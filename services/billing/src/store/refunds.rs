@@ -223,7 +223,8 @@ async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) ->
     const TAKE: &str = "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
     const INSERT: &str = "insert into refund (payment_id, refund_id, attempt_id, amount_minor, currency, \
         refundable_minor, status, gateway_entry_id, created_at, updated_at) values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $9)";
-    let (amount_minor, currency) = (refund.amount.amount_minor(), refund.amount.currency());
+    let amount_minor = refund.amount.amount_minor();
+    let currency = refund.amount.currency();
     with_tx!(tx, c => sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ()))?;
     with_tx!(tx, c => sqlx::query(INSERT)
         .bind(&refund.payment_id)

@@ -71,7 +71,8 @@ impl Cache {
             return last.result.clone();
         }
         // The count has its own task. Otherwise a client that disconnects would end it, and no pause would follow.
-        let (late, shutdown) = (self.late.clone(), self.shutdown.clone());
+        let late = self.late.clone();
+        let shutdown = self.shutdown.clone();
         let task = tokio::spawn(async move {
             *last = shutdown.run_until_cancelled(run(count)).await?;
             late.send_replace(last.result.clone().filter(|_| Instant::now() >= deadline));

@@ -45,7 +45,8 @@ impl Counts {
             self.charges.get(count_double_charges(self.state.clone())),
             self.pending.get(count_pending(self.state.clone())),
         );
-        let (mut samples, mut ages) = (Vec::new(), Vec::new());
+        let mut samples = Vec::new();
+        let mut ages = Vec::new();
         for (name, count) in [("seats", seats), ("charges", charges), ("pending", pending)] {
             if let Some(count) = count {
                 samples.extend(count.samples);
@@ -76,7 +77,8 @@ async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError>
     }
 
     // 2. Read only these purchases, and their charges. A correct shop has none.
-    let (mut purchases, mut charges) = (Vec::new(), Vec::new());
+    let mut purchases = Vec::new();
+    let mut charges = Vec::new();
     for ids in Vec::from_iter(repeated).chunks(IDS_AT_ONCE) {
         let terms = checkout.post("/v1/counts/terms").json(&PaymentIds { payment_ids: ids.to_vec() });
         purchases.extend(read::<Vec<ChargeTerms>>(terms).await?);

@@ -161,7 +161,8 @@ async fn send_to_all(
     let instances = upstream.backends();
     let calls =
         instances.iter().map(async |instance| (instance.url(), instance.send(&request, TIMEOUT).await));
-    let (mut done, mut unreachable) = (None, Vec::new());
+    let mut done = None;
+    let mut unreachable = Vec::new();
     for (url, response) in join_all(calls).await {
         match response {
             Ok(response) if response.status().is_success() => done = Some(response),

@@ -115,7 +115,8 @@ fn widen_seed(schema: &mut RefOr<Schema>) {
     if let RefOr::T(Schema::Object(object)) = schema
         && let Some(RefOr::T(Schema::Object(seed))) = object.properties.get_mut("seed")
     {
-        (seed.format, seed.maximum) = (None, Some(u64::MAX.into()));
+        seed.format = None;
+        seed.maximum = Some(u64::MAX.into());
     }
 }
 

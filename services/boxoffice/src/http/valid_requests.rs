@@ -54,7 +54,8 @@ impl ValidRequests {
     pub(crate) fn add_to_errors(self, routes: Router) -> Router {
         let valid = Arc::new(self);
         routes.layer(around(move |request| {
-            let (valid, method) = (valid.clone(), request.method().clone());
+            let valid = valid.clone();
+            let method = request.method().clone();
             let path = request.extensions().get::<MatchedPath>().cloned();
             let host = request.headers().get(header::HOST).cloned();
             move |response: Response| {
@@ -83,7 +84,8 @@ impl ValidRequests {
 
 /// Returns the rest of a command that begins with `curl 'http://HOST`. Returns `None` if a required value has no example.
 fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<String> {
-    let (mut path, mut flags) = (path.to_owned(), String::new());
+    let mut path = path.to_owned();
+    let mut flags = String::new();
     if method != Method::GET {
         flags += &format!(" -X {method}");
     }
@@ -93,7 +95,8 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
     }
     let parameters = operation["parameters"].as_array().into_iter().flatten();
     for parameter in parameters.filter(|parameter| parameter["required"] == true) {
-        let (name, value) = (parameter["name"].as_str()?, parameter["example"].as_str()?);
+        let name = parameter["name"].as_str()?;
+        let value = parameter["example"].as_str()?;
         match parameter["in"].as_str()? {
             // Only the client knows the id of its purchase or round.
             "path" if value.starts_with("id-of-your-") => return None,

@@ -76,7 +76,8 @@ impl Backend {
             Status::Unreachable => Health::Down,
         };
         let instance = self.instance.name().map(str::to_owned);
-        let (detail, is_other_service) = (self.instance.reason(), self.instance.why_wrong().is_some());
+        let detail = self.instance.reason();
+        let is_other_service = self.instance.why_wrong().is_some();
         InstanceView { url: self.url().to_owned(), instance, health, detail, is_other_service }
     }
 

@@ -35,7 +35,8 @@ impl Checkout {
         context: &CallContext,
         client: &ClientConnection,
     ) -> Result<Begun, CheckoutError> {
-        let (order, strategy) = (&purchase.order, purchase.terms.charge_strategy);
+        let order = &purchase.order;
+        let strategy = purchase.terms.charge_strategy;
 
         // 1. Lock the buyer's key. The lock ends with this function, before any other service is called.
         let mut entry =

@@ -54,7 +54,8 @@ impl Checkout {
             let why = Rejection::new("overloaded", "too many purchases are in progress");
             return Err(CheckoutError::Busy(why));
         }
-        let (id, mut this) = (purchase.id.clone(), self.clone());
+        let id = purchase.id.clone();
+        let mut this = self.clone();
         let _patience = context.is_step_by_step().then(|| stepping::be_patient(&mut this, &id));
         let deadline = Instant::now() + this.settings.budget;
 
@@ -82,7 +83,8 @@ impl Checkout {
             return self.answer_retry(earlier, &purchase.order).await;
         }
         let mut driver = Driver::new(self, purchase, context, deadline);
-        let (stop, purchase) = (handover::drive(&mut driver).await, driver.purchase);
+        let stop = handover::drive(&mut driver).await;
+        let purchase = driver.purchase;
         match (stop, purchase.saga.state(), purchase.saga.rejection()) {
             (Stop::Unfinished, ..) => self.answer_as_saved(&purchase.id).await,
             // Inventory was busy. The purchase is deleted, so the buyer can retry.
@@ -141,7 +143,8 @@ impl Checkout {
             // In the background, because the database may be down. If the purchase was saved, the first
             // step leaves it to the recovery worker. If not, the second one deletes the row.
             CheckoutError::Unknown(Some(_)) => {
-                let (this, purchase) = (self.clone(), purchase.clone());
+                let this = self.clone();
+                let purchase = purchase.clone();
                 self.tasks.spawn(async move {
                     Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
                     fence::delete_unused(&this.store.db, &name).await;

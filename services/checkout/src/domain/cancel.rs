@@ -19,7 +19,9 @@ impl Checkout {
     /// Cancels a purchase. The status `pending` means that it is still being undone or refunded.
     pub async fn cancel(&self, id: PurchaseId, context: CallContext) -> Result<PurchaseView, CheckoutError> {
         // In its own task, so that it continues after the deadline, and if the client disconnects.
-        let (this, purchase_id, deadline) = (self.clone(), id.clone(), Instant::now() + self.settings.budget);
+        let this = self.clone();
+        let purchase_id = id.clone();
+        let deadline = Instant::now() + self.settings.budget;
         let (report_saved, saved) = oneshot::channel();
         let task = self.tasks.finish(async move {
             let claimed = this.store.cancel(&purchase_id).await?;

@@ -129,7 +129,8 @@ impl<'a> Driver<'a> {
     pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
         let at = now();
         self.purchase.set_answer(self.checkout.answer_of, at);
-        let (store, purchase) = (&self.checkout.store, &self.purchase);
+        let store = &self.checkout.store;
+        let purchase = &self.purchase;
         let write = || async move {
             match purchase.saga.state() {
                 // Nothing was done, so the buyer may use the key again.

@@ -139,7 +139,8 @@ impl Purchase {
         self.saga = self.saga.resume();
         // The saga has gone back to get its price, which the answer lacks, too.
         if self.saga.goes_forward() {
-            (self.answer_status, self.answer_body) = (None, None);
+            self.answer_status = None;
+            self.answer_body = None;
         }
         self
     }

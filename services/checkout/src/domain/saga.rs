@@ -248,7 +248,8 @@ impl Saga {
     }
 
     fn change_course(&mut self, state: State, why: Rejection) {
-        (self.state, self.why) = (state, Some(why));
+        self.state = state;
+        self.why = Some(why);
     }
 
     /// The status that the buyer sees. It is `completed` as soon as the tickets exist; the money is

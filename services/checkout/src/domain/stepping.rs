@@ -22,9 +22,11 @@ pub(super) fn be_patient(checkout: &mut Checkout, id: &PurchaseId) -> AbortOnDro
     let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
     checkout.settings =
         Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..checkout.settings };
-    let (store, id) = (checkout.store.clone(), id.clone());
+    let store = checkout.store.clone();
+    let id = id.clone();
     AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, checkout.shutdown.clone(), move || {
-        let (store, id) = (store.clone(), id.clone());
+        let store = store.clone();
+        let id = id.clone();
         async move { store.touch(&id).await }
     })))
 }

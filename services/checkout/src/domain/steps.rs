@@ -61,8 +61,10 @@ pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, conte
 
 /// Calls the service that executes the next step of `purchase`.
 pub async fn call(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
-    let (state, id) = (purchase.saga.state(), &purchase.id);
-    let (upstream, called) = (upstream(checkout, context), Instant::now());
+    let state = purchase.saga.state();
+    let id = &purchase.id;
+    let upstream = upstream(checkout, context);
+    let called = Instant::now();
     let result = match state {
         State::PlacingHold => place_hold(checkout, &upstream, purchase).await,
         State::Authorizing => authorize(checkout, &upstream, purchase).await,
@@ -85,7 +87,8 @@ pub(crate) fn upstream<'a>(checkout: &'a Checkout, context: &'a CallContext) -> 
 }
 
 async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut Purchase) -> Called {
-    let (Checkout { settings, sold_out, .. }, order) = (checkout, &purchase.order);
+    let Checkout { settings, sold_out, .. } = checkout;
+    let order = &purchase.order;
     let request =
         PlaceHold { buyer: order.buyer.clone(), items: order.items.clone(), ttl_ms: Some(settings.hold_ttl) };
     let mut retries = 0;
@@ -103,7 +106,8 @@ async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut
     let timings = &mut purchase.timings;
     timings.lock_wait_ms += hold.timings.lock_wait_ms;
     timings.section_ms += hold.timings.section_ms;
-    (timings.read_at, timings.written_at) = (hold.timings.read_at, hold.timings.written_at);
+    timings.read_at = hold.timings.read_at;
+    timings.written_at = hold.timings.written_at;
     timings.available_read = hold.timings.available_read;
     Ok(done(Some(hold.amount)))
 }

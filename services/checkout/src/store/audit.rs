@@ -163,7 +163,8 @@ fn decode<R: sqlx::Row>(rows: &[R], event_id: &EventId) -> sqlx::Result<Checkout
 where
     Checked<Row>: for<'r> FromRow<'r, R>,
 {
-    let (mut purchases, mut conflicts) = (Vec::with_capacity(rows.len()), Vec::new());
+    let mut purchases = Vec::with_capacity(rows.len());
+    let mut conflicts = Vec::new();
     for row in rows {
         let Some(row) = Checked::<Row>::from_row(row)?.or_note("purchase", &mut conflicts) else { continue };
         if let Some(conflict) = row.conflict(event_id) {

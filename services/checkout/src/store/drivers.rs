@@ -61,7 +61,8 @@ impl Store {
     pub async fn renew(&self) -> sqlx::Result<u64> {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
             where claimed_by = $2 and (status = 'pending' or cancel_requested) and updated_at > $3";
-        let (end, at) = (self.end_without_waiting(), now());
+        let end = self.end_without_waiting();
+        let at = now();
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
             .bind(at + self.driving.claim_ttl)
             .bind(&self.driving.claimed_by)
@@ -78,7 +79,8 @@ impl Store {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id from purchase \
             where (status = 'pending' or cancel_requested) and claimed_until > $2 \
             and (claimed_by is not null or claimed_until > $3)";
-        let (end, ttl) = (self.end_without_waiting(), self.driving.claim_ttl);
+        let end = self.end_without_waiting();
+        let ttl = self.driving.claim_ttl;
         let until = now() + ttl;
         with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
             .bind(until)

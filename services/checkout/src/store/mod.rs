@@ -91,7 +91,8 @@ impl Store {
     }
 
     async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
-        let (Purchase { id, order, terms, .. }, at) = (purchase, now());
+        let Purchase { id, order, terms, .. } = purchase;
+        let at = now();
         let row = NewRow::of("purchase")
             .set("purchase_id", id.as_str())
             .set("buyer", order.buyer.as_str())

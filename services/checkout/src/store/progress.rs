@@ -55,7 +55,9 @@ impl Store {
         let mut purchase = purchase.clone();
         if purchase.saga.state() == State::Busy {
             // It was not deleted, so the next driver tries its first step again.
-            (purchase.saga, purchase.answer_status, purchase.answer_body) = (Saga::default(), None, None);
+            purchase.saga = Saga::default();
+            purchase.answer_status = None;
+            purchase.answer_body = None;
         }
         purchase.set_answer(answer_of, now());
         let claims = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);

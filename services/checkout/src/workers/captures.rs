@@ -30,7 +30,8 @@ const CALL_EVERY: Duration = Duration::from_millis(100);
 
 /// Works until the shutdown, and then captures what is left.
 pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
-    let (mut batch, mut next_call) = (Vec::new(), Instant::now());
+    let mut batch = Vec::new();
+    let mut next_call = Instant::now();
     loop {
         let received = tokio::select! {
             count = sold.recv_many(&mut batch, BATCH_MAX) => count,

@@ -85,7 +85,8 @@ impl Ledger {
         let mut histories = self.store.histories(&references).await?;
 
         // 2. Decide.
-        let (mut captured, mut to_append) = (Vec::new(), Vec::new());
+        let mut captured = Vec::new();
+        let mut to_append = Vec::new();
         for capture in captures {
             // Removing leaves out a second capture of the same reference, which would get the same number.
             let Some(history) = histories.remove(&capture.reference) else { continue };

@@ -124,7 +124,8 @@ fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Refusal> {
     if history.is_closed() {
         return Err(Refusal::ReferenceClosed);
     }
-    let (failed, charged) = (history.count(EntryKind::Failure), history.count(EntryKind::Authorize));
+    let failed = history.count(EntryKind::Failure);
+    let charged = history.count(EntryKind::Authorize);
     let (kind, manner) = match card::on_authorize(call.card, failed, charged) {
         OnAuthorize::Pay(manner) => (EntryKind::Authorize, manner),
         OnAuthorize::Decline => (EntryKind::Decline, Manner::AtOnce),

@@ -40,7 +40,8 @@ impl Store {
             }
             sql.push(") order by reference, number").build_query_as().fetch_all(c).await
         })?;
-        let (mut histories, mut conflicts) = (Vec::<(PaymentId, History)>::new(), Vec::new());
+        let mut histories = Vec::<(PaymentId, History)>::new();
+        let mut conflicts = Vec::new();
         for row in rows {
             let Some(Numbered { number, line }) = row.or_note("entry", &mut conflicts) else { continue };
             if histories.last().is_none_or(|(reference, _)| *reference != line.reference) {

@@ -76,7 +76,8 @@ fn short_lines(cart: &[CartEvent<'_>]) -> Vec<ShortLine> {
 
 /// Fails if the buyer would have more seats of this event than its limit allows.
 fn check_limit(event: &CartEvent<'_>) -> Result<(), InventoryError> {
-    let (held_or_owned, requested) = (event.stock.held_or_owned, i64::from(event.quantity));
+    let held_or_owned = event.stock.held_or_owned;
+    let requested = i64::from(event.quantity);
     match event.stock.max_per_buyer {
         Some(limit) if held_or_owned + requested > limit => {
             Err(InventoryError::LimitReached { event_id: event.id.clone(), limit, held_or_owned, requested })

@@ -43,14 +43,16 @@ impl Inventory {
         request: &HoldRequest,
         deadline: Instant,
     ) -> Result<HoldView, NotPlaced> {
-        let (context, sql_to_show) = (&request.context, Some(statement(entry.rule)));
+        let context = &request.context;
+        let sql_to_show = Some(statement(entry.rule));
         entry.breakpoint(context, Step::Locked { token: entry.fencing_token() }).await;
         let mut attempts = Attempts::within(time_to_retry(context, deadline));
         loop {
             // 2. Read the stock. Some strategies do so in a transaction, which stays open for the write.
             let (cart, tx) = self.read_in_section(request, &mut entry, &mut attempts).await?;
             // The presenter's page shows one event of the cart: the first.
-            let (read_at, first) = (Utc::now(), &cart[0]);
+            let read_at = Utc::now();
+            let first = &cart[0];
             entry.breakpoint_with(context, step_of_read(&first.stock), sql_to_show).await;
 
             // 3. Decide. Without a lock, another request can make the same decision at the same moment.

@@ -85,7 +85,8 @@ pub(super) async fn list(
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", format!("a limit is a whole number from 1 to {LIMIT_MAX}")));
     }
-    let (store, after) = (&state.inventory.store, query.after.as_ref());
+    let store = &state.inventory.store;
+    let after = query.after.as_ref();
     if let Some(id) = after
         && store.row(id).await.map_err(InventoryError::from)?.is_none()
     {

@@ -44,7 +44,8 @@ impl Report<'_> {
     }
 
     fn symptom(&self, error: &Error) -> String {
-        let (lang, name) = (self.lang, &self.program.name);
+        let lang = self.lang;
+        let name = &self.program.name;
         match error {
             Error::Start(error) => {
                 let reason = match error.kind() {
@@ -76,8 +77,8 @@ impl Report<'_> {
             Error::Run { world, who, problem, steps, output } => {
                 let own = steps.iter().filter(|(by, _)| by == who);
                 let earlier: Vec<_> = own.filter_map(|(_, step)| Some(step.exchange()?.0)).collect();
-                let (copy, problem) =
-                    (copy_name(*world, lang, *who), self.problem(*world, problem, &earlier, output));
+                let copy = copy_name(*world, lang, *who);
+                let problem = self.problem(*world, problem, &earlier, output);
                 let mut parts =
                     vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
                 if !steps.is_empty() {
@@ -150,7 +151,8 @@ impl Report<'_> {
                 "hizo dos llamadas a la vez.\nEspera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses hilos ni tareas en segundo plano."
             ),
             Problem::BadCall { request, reason } => {
-                let (reason, calls) = (self.bad_call(reason), exercise_command(lang, "calls"));
+                let reason = self.bad_call(reason);
+                let calls = exercise_command(lang, "calls");
                 tr!(
                     lang,
                     "sent `{request:.80}`: {reason}.\nSee: {calls}",

@@ -11,7 +11,8 @@ use crate::model::search::STATES_MAX;
 use crate::program::Program;
 
 pub(super) fn silent(program: &Program, lang: Lang) -> String {
-    let (time, advice) = (format_duration(program.timeout), clock_advice(lang));
+    let time = format_duration(program.timeout);
+    let advice = clock_advice(lang);
     tr!(
         lang,
         "hangs: no call and no end for {time}.\nIf it sleeps or is just slow, shorten its sleeps or raise --timeout.\n{advice}",
@@ -20,7 +21,8 @@ pub(super) fn silent(program: &Program, lang: Lang) -> String {
 }
 
 pub(super) fn slow(program: &Program, lang: Lang) -> String {
-    let (time, advice) = (format_duration(program.patience()), clock_advice(lang));
+    let time = format_duration(program.patience());
+    let advice = clock_advice(lang);
     tr!(
         lang,
         "was still retrying after {time}, so the judge has not seen how it ends.\nGive up after a few tries, such as 10, or shorten its sleeps, or raise --timeout.\n{advice}",

@@ -155,7 +155,8 @@ fn hint(exercise: &Exercise, step: usize, lang: Lang) -> String {
 fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {
     let number = number.and_then(|text| text.trim().parse().ok());
     EXERCISES.iter().find(|exercise| Some(exercise.number) == number).ok_or_else(|| {
-        let (last, example) = (EXERCISES.len(), language.check_command(&EXERCISES[0], lang));
+        let last = EXERCISES.len();
+        let example = language.check_command(&EXERCISES[0], lang);
         tr!(
             lang,
             "name an exercise from 1 to {last}. Example: {example}",

@@ -23,12 +23,14 @@ pub(super) struct Report<'a> {
 impl Report<'_> {
     /// Returns the verdict, and the command that the learner needs next.
     pub(super) fn verdict(&self, verdict: &Verdict) -> String {
-        let (lang, number) = (self.lang, self.exercise.number);
+        let lang = self.lang;
+        let number = self.exercise.number;
         let Some(failure) = &verdict.failure else {
             let next = Part::Exercise(number).what_follows(&lang.keep_in(plan::program()), lang);
             return format!("{}\n{next}", self.solved(verdict));
         };
-        let (failure, bounds) = (self.not_yet(failure), self.bounds(verdict));
+        let failure = self.not_yet(failure);
+        let bounds = self.bounds(verdict);
         let judge = exercise_command(lang, number);
         tr!(
             lang,
@@ -47,7 +49,8 @@ impl Report<'_> {
     }
 
     pub(super) fn solved(&self, verdict: &Verdict) -> String {
-        let (lang, tried) = (self.lang, &verdict.tried);
+        let lang = self.lang;
+        let tried = &verdict.tried;
         let solved = if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
             tr!(
                 lang,
@@ -85,7 +88,8 @@ impl Report<'_> {
         if output.is_empty() {
             return tr!(self.lang, "It printed nothing.", "No imprimió nada.");
         }
-        let (copy, lines) = (copy_name(world, self.lang, who), textwrap::indent(output, "  | "));
+        let copy = copy_name(world, self.lang, who);
+        let lines = textwrap::indent(output, "  | ");
         tr!(
             self.lang,
             "The end of the output of {copy}:\n{lines}",
@@ -95,7 +99,8 @@ impl Report<'_> {
 
     fn failure(&self, failure: &Failure) -> String {
         let Failure { world, steps, waiting, random_names, .. } = failure;
-        let (lang, wrong) = (self.lang, self.wrong(*world, failure.wrong));
+        let lang = self.lang;
+        let wrong = self.wrong(*world, failure.wrong);
         if steps.is_empty() {
             return tr!(
                 lang,
@@ -155,7 +160,8 @@ impl Report<'_> {
         };
         match wrong {
             Wrong::Oversold { tickets, seats } => {
-                let (t, s) = (plural(tickets), plural(seats));
+                let t = plural(tickets);
+                let s = plural(seats);
                 tr!(
                     lang,
                     "{tickets} ticket{t} for {seats} seat{s}",
@@ -203,7 +209,8 @@ impl Report<'_> {
     }
 
     fn world(&self, world: World) -> String {
-        let (lang, seats) = (self.lang, world.seats[0]);
+        let lang = self.lang;
+        let seats = world.seats[0];
         match (world.goal, world.copies) {
             _ if world == World::OUTAGE => tr!(lang, "a long outage", "una caída larga"),
             (_, Copies::OverlappingCarts) => {

@@ -122,7 +122,8 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
 }
 
 pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: usize) -> String {
-    let (number, title) = (exercise.number, exercise.title[lang as usize]);
+    let number = exercise.number;
+    let title = exercise.title[lang as usize];
     let further_cases = if exercise.goal.is_payment() {
         tr!(
             lang,
@@ -137,7 +138,8 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: u
         )
     };
     let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), width);
-    let (check, judge) = (language.check_command(exercise, lang), exercise_command(lang, number));
+    let check = language.check_command(exercise, lang);
+    let judge = exercise_command(lang, number);
     tr!(
         lang,
         "Exercise {number}: {title}\n\n{task}\n\nCheck: {check}\nHint:  {judge} --hint",

@@ -237,7 +237,8 @@ impl<'a> Judge<'a> {
     async fn interrupt_loops(&mut self, tried: &mut [Tried]) -> Result<Option<Failure>, Error> {
         let mut runs = 0;
         for (first_turns, runs_max) in [(FIRST_TURNS, RUNS_MAX), (INTERRUPTED_TURNS_MAX, LOOP_RUNS_MAX)] {
-            let (loops, mut runs_left) = (Loops::Interrupted(first_turns), runs_max.saturating_sub(runs));
+            let loops = Loops::Interrupted(first_turns);
+            let mut runs_left = runs_max.saturating_sub(runs);
             for tried in tried.iter_mut().filter(|tried| tried.coverage != Coverage::AllOrders) {
                 let findings = self.explore(tried.world, loops, &mut runs_left).await?;
                 tried.orders = tried.orders.max(findings.orders);

@@ -43,7 +43,8 @@ impl Judge<'_> {
             failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.patience())).await?;
             orders *= 2;
         }
-        let (world, coverage) = (World::OUTAGE, Coverage::AllOrders);
+        let world = World::OUTAGE;
+        let coverage = Coverage::AllOrders;
         Ok((
             Tried { world, orders, coverage, gives_up: false, samples: Vec::new(), kept_lock: None },
             failure,
@@ -86,7 +87,8 @@ impl Outage {
 
     /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
     async fn serve(&mut self, copy: &mut Running) -> Result<Option<(Order, Wrong)>, Problem> {
-        let (who, started) = (copy.who, Instant::now());
+        let who = copy.who;
+        let started = Instant::now();
         let mut since_loss: Vec<Call> = Vec::new();
         loop {
             if !self.is_over && started.elapsed() > self.patience {

@@ -57,7 +57,8 @@ impl Judge<'_> {
 
     pub(super) async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
         let _permit = self.starting.acquire().await;
-        let (moment, lengths) = (self.moments[who], self.sleep_lengths.clone());
+        let moment = self.moments[who];
+        let lengths = self.sleep_lengths.clone();
         let mut copy = Running::start(self.program, order.world(), who, moment, self.skipped_turns, lengths)
             .await
             .map_err(Error::Start)?;

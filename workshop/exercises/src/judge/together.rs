@@ -29,7 +29,8 @@ impl Judge<'_> {
     pub(super) async fn run_together(&self, world: World, pace: Pace) -> Result<Option<Failure>, Error> {
         let mut order = Order::new(world, self.exercise.faults);
         let mut copies = self.start_both(&order).await?;
-        let (mut who, mut can_move) = (0, [true; 2]);
+        let mut who = 0;
+        let mut can_move = [true; 2];
         while can_move.contains(&true) && order.shop.wrong_now().is_none() {
             // Such a loop waits, and `waits.rs` finds out whether it gives up.
             if BOTH.into_iter().any(|who| order.repeats(who) > REPEATS_MAX) {

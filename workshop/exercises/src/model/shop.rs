@@ -71,7 +71,8 @@ struct Stock {
 impl Shop {
     pub(super) fn new(world: World) -> Self {
         let stock = world.goal.events().iter().enumerate().map(|(index, &event)| {
-            let (seats, version) = (world.seats[index], world.first_version(index));
+            let seats = world.seats[index];
+            let version = world.first_version(index);
             (event, Stock { capacity: seats, seats, version, fence: 0, tickets: [0; 2] })
         });
         Self { world, stock: stock.collect(), charges: [0; 2], recorded: [false; 2], keys: BTreeSet::new() }
@@ -142,7 +143,8 @@ impl Shop {
     pub(super) fn unsold(&self, buyers: i32) -> Option<Wrong> {
         let shared = self.world.cart(0).iter().filter(|event| self.world.cart(1).contains(event));
         let scarcest = shared.map(|event| &self.stock[event]).min_by_key(|stock| stock.capacity)?;
-        let (tickets, seats) = (scarcest.sold(), scarcest.capacity);
+        let tickets = scarcest.sold();
+        let seats = scarcest.capacity;
         (!self.world.goal.is_payment() && tickets < seats.min(buyers))
             .then_some(Wrong::Unsold { tickets, seats })
     }

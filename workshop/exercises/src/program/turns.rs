@@ -53,7 +53,8 @@ impl Turns {
         let has_effect =
             |step: &_| matches!(step, (Call::Write { .. } | Call::Charge { key: None }, Reply::Done));
         let is_idle = !self.turn.iter().any(has_effect);
-        (self.calls_done, self.calls_max) = (0, if is_idle { turns * self.turn.len() } else { 0 });
+        self.calls_done = 0;
+        self.calls_max = if is_idle { turns * self.turn.len() } else { 0 };
         is_idle
     }
 

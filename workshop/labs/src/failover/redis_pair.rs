@@ -147,7 +147,8 @@ impl Server {
         );
         fs::write(&config, settings)?;
         #[expect(clippy::disallowed_methods, reason = "not a test")]
-        let (mut command, output) = (Command::new(program), File::create(&log)?);
+        let output = File::create(&log)?;
+        let mut command = Command::new(program);
         // Redis refuses to start with a locale that is not installed.
         command.arg(config).current_dir(folder).env("LC_ALL", "C");
         command.stdout(output.try_clone()?).stderr(output);

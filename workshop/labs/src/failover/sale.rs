@@ -59,7 +59,8 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
     let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
     ana.wait(REST).await?;
-    let (ana_has_ended, holder) = (ana.has_ended(), service.lasting_holder(&lock).await?);
+    let ana_has_ended = ana.has_ended();
+    let holder = service.lasting_holder(&lock).await?;
 
     // 3. A follower takes over.
     service.fail_over(shop).await?;

@@ -68,7 +68,8 @@ impl SeparateShop {
             urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
         let instance = Shop::new(&url)?.without_retries();
         let inventory = Peer::new(&http_client(), "inventory", &[url], TIMEOUT)?;
-        let (order, context) = (plan.burst_order(buyer), CallContext::with_strategy(plan.strategy));
+        let order = plan.burst_order(buyer);
+        let context = CallContext::with_strategy(plan.strategy);
         let path = format!("/v1/holds/{}", order.idempotency_key);
         let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
         let request = |mut headers: HeaderMap| async move {

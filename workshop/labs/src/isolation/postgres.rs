@@ -86,7 +86,8 @@ impl Sessions<'_> {
         for connection in [&mut *self.observer, &mut self.ana, &mut self.ben] {
             run(connection, &settings).await?;
         }
-        let (mut races, mut controls) = (Vec::new(), Vec::new());
+        let mut races = Vec::new();
+        let mut controls = Vec::new();
         for code in CODES.as_flattened() {
             run(self.observer, &format!("{TABLES}; {}", code.constraint.unwrap_or_default())).await?;
             let mut row = Vec::new();

@@ -40,7 +40,8 @@ pub(super) async fn show(
     task.write_starters().map_err(anyhow::Error::msg)?;
     let mut help = Help::default();
     loop {
-        let (sources, columns) = (task.sources(), layout::columns());
+        let sources = task.sources();
+        let columns = layout::columns();
         let footer = help.hints(&task).pop().unwrap_or_default();
         View { body: paragraph(task.description()), footer, ..step.view() }.draw(0, lang);
         let mut typed = None;
@@ -95,7 +96,8 @@ struct Judged<'a> {
 impl Judged<'_> {
     /// Gives help on request, until the learner leaves the screen. Returns `None` if the judge shall run again.
     async fn answer_keys(&self, typed: Option<String>, help: &mut Help) -> Option<Move> {
-        let (screen, lang) = (self.step.screen, self.step.progress.lang());
+        let screen = self.step.screen;
+        let lang = self.step.progress.lang();
         let mut key = typed.and_then(|text| self.key(Input::Text(text)).ok());
         loop {
             match key {
@@ -125,7 +127,8 @@ impl Judged<'_> {
     /// Shows everything if it fits. If not, the newest text comes first, and the latest hint is on each page.
     fn view(&self, help: &Help, last_key: Option<Key>) -> View {
         let Self { step, task, judgement, .. } = *self;
-        let (description, verdict) = (paragraph(task.description()), verdict(judgement));
+        let description = paragraph(task.description());
+        let verdict = verdict(judgement);
         let (solution, hints) = match help.shows_solution {
             true => (task.solution().replace("\n\n\n", "\n\n"), Vec::new()),
             false => (String::new(), help.hints(task)),
@@ -210,7 +213,8 @@ fn standing(judged: &Judged<'_>) -> String {
 }
 
 fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
-    let (lang, runner) = (step.progress.lang(), language.runner());
+    let lang = step.progress.lang();
+    let runner = language.runner();
     let file = style(step.folder.name_of(&task.file())).bold();
     if !is_installed(runner) {
         tr!(

@@ -42,7 +42,8 @@ pub(super) fn choose() -> &'static Path {
 
 /// Reads the progress file in this folder. Without one, the learner is at the start.
 pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
-    let (path, mut bytes) = (folder.join(PROGRESS_FILE), Vec::new());
+    let path = folder.join(PROGRESS_FILE);
+    let mut bytes = Vec::new();
     // Opening a pipe could wait for ever.
     if path.is_file() {
         let name = path.display();

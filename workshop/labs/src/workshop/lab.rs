@@ -22,7 +22,8 @@ pub(super) async fn show(
     database: &DatabaseArgs,
     start_shop: StartShop,
 ) -> anyhow::Result<Move> {
-    let (lang, screen) = (step.progress.lang(), step.screen);
+    let lang = step.progress.lang();
+    let screen = step.screen;
     let page = Page::read(number, lang);
     let view = || View {
         body: layout::fit(guess::question(&page).trim_end()),

@@ -65,7 +65,8 @@ pub struct WorkshopArgs {
 impl WorkshopArgs {
     /// Lets the flags replace the earlier choices.
     fn apply(&self, saved: Progress) -> Progress {
-        let (lang, language) = (self.lang.or(saved.lang), self.language.or(saved.language));
+        let lang = self.lang.or(saved.lang);
+        let language = self.language.or(saved.language);
         Progress { lang, language, plan: self.plan.unwrap_or(saved.plan), ..saved }
     }
 }
@@ -84,7 +85,8 @@ pub async fn run(args: WorkshopArgs, start_shop: StartShop) -> ExitCode {
 }
 
 async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> {
-    let (place, program) = (folder::choose(), crate::program());
+    let place = folder::choose();
+    let program = crate::program();
     let saved = folder::read(place, args.lang.unwrap_or_else(Lang::of_locale))?;
     let mut progress = args.apply(saved.progress);
     if !stdin().is_terminal() || !kit_output::stdout().is_terminal() {
@@ -142,7 +144,8 @@ async fn lead(
 fn stop_at_signal() -> anyhow::Result<CancellationToken> {
     let stop = service_kit::shutdown::on_signal()?;
     for kind in [SignalKind::hangup(), SignalKind::quit()] {
-        let (mut signal, stop) = (signal(kind)?, stop.clone());
+        let mut signal = signal(kind)?;
+        let stop = stop.clone();
         tokio::spawn(async move {
             signal.recv().await;
             stop.cancel();

@@ -16,7 +16,9 @@ const COLUMNS: [usize; 3] = [8, 46, 15];
 
 /// Shows the path, and asks for the step to take.
 pub(super) async fn show(screen: &Screen, progress: &Progress) -> Move {
-    let (lang, current, last) = (progress.lang(), progress.current(), progress.parts().len());
+    let lang = progress.lang();
+    let current = progress.current();
+    let last = progress.parts().len();
     let step = progress.step_of(current);
     let view = || View {
         heading: heading(&workshop_title(lang), &tally(progress)),
@@ -61,7 +63,8 @@ pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
 /// Reads the number of a step, or a name such as `lab 5`, which a teacher would say.
 fn chosen(text: &str, progress: &Progress) -> Option<Part> {
     let number = text.trim_start_matches("step").trim_start_matches("paso").trim_matches([' ', '.']);
-    let (number, named) = (number.parse(), part_named(text));
+    let number = number.parse();
+    let named = part_named(text);
     progress.parts().iter().copied().find(|&part| number == Ok(progress.step_of(part)) || named == Some(part))
 }
 
@@ -79,9 +82,11 @@ fn tally(progress: &Progress) -> [String; 2] {
 
 fn steps(progress: &Progress) -> String {
     let line = |&part: &Part| {
-        let (lang, step) = (progress.lang(), progress.step_of(part));
+        let lang = progress.lang();
+        let step = progress.step_of(part);
         let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
-        let (title, name) = (title(part, lang), name(part, lang));
+        let title = title(part, lang);
+        let name = name(part, lang);
         // In a narrow terminal, the names end at its right edge.
         let room = match layout::width() {
             width if width < COLUMNS.iter().sum() => width.saturating_sub(COLUMNS[0] + name.len()),

@@ -79,9 +79,11 @@ impl Screen {
         view: impl Fn() -> View,
         understand: impl Fn(Input) -> Result<T, String>,
     ) -> T {
-        let (mut turns, mut advice) = (0, None);
+        let mut turns = 0;
+        let mut advice = None;
         loop {
-            let (resized, mut view) = (resized(), view());
+            let resized = resized();
+            let mut view = view();
             if let Some(advice) = advice.take() {
                 view.prompt = format!("{}\n{}", style(advice).yellow(), view.prompt);
             }
@@ -134,8 +136,10 @@ pub(super) struct Step<'a> {
 impl Step<'_> {
     /// Returns a view that has only the heading of this step.
     pub(super) fn view(&self) -> View {
-        let (lang, steps) = (self.progress.lang(), self.progress.parts().len());
-        let (step, name) = (self.progress.step_of(self.part), name(self.part, lang));
+        let lang = self.progress.lang();
+        let steps = self.progress.parts().len();
+        let step = self.progress.step_of(self.part);
+        let name = name(self.part, lang);
         let place = tr!(lang, "{name} · step {step} of {steps}", "{name} · paso {step} de {steps}");
         let notes = [place, format!("{name} · {step}/{steps}"), name];
         View { heading: heading(&title(self.part, lang), &notes), ..View::default() }
@@ -159,7 +163,8 @@ impl Step<'_> {
     /// Returns the line that ends a step with a tick.
     pub(super) fn done(&self) -> String {
         let lang = self.progress.lang();
-        let (name, title) = (name(self.progress.at, lang), title(self.progress.at, lang));
+        let name = name(self.progress.at, lang);
+        let title = title(self.progress.at, lang);
         let done = style(tr!(lang, "✓ Done.", "✓ Hecho.")).green().bold();
         paragraph(&tr!(lang, "{done} Next: {title} ({name})", "{done} Sigue: {title} ({name})"))
     }

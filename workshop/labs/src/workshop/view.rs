@@ -48,7 +48,8 @@ impl View {
     fn page(&self, turns: usize, lang: Lang) -> String {
         let pages = pages(&self.body, self.room() - 1);
         let first = pages.iter().position(|page| page.contains(self.focus)).unwrap_or_default();
-        let (number, all) = ((first + turns) % pages.len() + 1, pages.len());
+        let number = (first + turns) % pages.len() + 1;
+        let all = pages.len();
         let more = tr!(lang, "m more (page {number} of {all})", "m más (página {number} de {all})");
         format!("{}\n… {}", pages[number - 1], keys(&more))
     }

@@ -91,7 +91,8 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
         "Two buyers click \"buy\" on the last ticket at the same moment. Who gets it, and who pays?",
         "Dos personas compran el último boleto al mismo tiempo. ¿Quién se lo lleva, y quién paga?"
     );
-    let (gap, folder) = (if layout::is_low() { "\n" } else { "\n\n" }, folder.path.display());
+    let gap = if layout::is_low() { "\n" } else { "\n\n" };
+    let folder = folder.path.display();
     let introduction = tr!(
         lang,
         "In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same error \

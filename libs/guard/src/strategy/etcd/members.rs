@@ -50,7 +50,8 @@ impl From<reqwest::Error> for Failure {
 
 impl Members {
     pub(super) fn new(texts: &[&str]) -> anyhow::Result<Self> {
-        let (mut urls, mut login) = (Vec::new(), None);
+        let mut urls = Vec::new();
+        let mut login = None;
         for text in texts {
             let mut url: Url = (input::http_url(text).map_err(anyhow::Error::msg)? + "/v3/").parse()?;
             if let Some(password) = url.password() {
@@ -72,7 +73,8 @@ impl Members {
 
     /// Calls one member after the other until there is an answer, at most for [`CALL_MAX`].
     pub(super) async fn call(&self, path: &str, body: &Value) -> Answer<Value> {
-        let (called, try_max) = (Instant::now(), if self.urls.len() > 1 { TRY_MAX } else { CALL_MAX });
+        let called = Instant::now();
+        let try_max = if self.urls.len() > 1 { TRY_MAX } else { CALL_MAX };
         loop {
             let member = self.changes.load(Relaxed);
             let answer = async { read(self.send(member, path, body).await?).await };
@@ -129,7 +131,8 @@ impl Members {
 }
 
 async fn read(response: Response) -> Result<Value, Failure> {
-    let (status, url) = (response.status(), response.url().clone());
+    let status = response.status();
+    let url = response.url().clone();
     let text = response.text().await?;
     match serde_json::from_str::<Value>(&text) {
         // A stream, such as that of a keep-alive, reports its error in the body.

@@ -67,7 +67,8 @@ pub(in crate::http) async fn answer(
     batching: Batching,
     call: Call,
 ) -> Answer {
-    let (duration, began) = (api.pipes.duration(&call), Instant::now());
+    let duration = api.pipes.duration(&call);
+    let began = Instant::now();
     let answer = async {
         let _connection = match call {
             Call::Acquire(..) => Some(waiting.begin(&api.waiting)?),

@@ -151,7 +151,8 @@ fn assert_refused_or_same(
 ) {
     match written.open_with(damaged) {
         Err(error) => {
-            let (said, dir) = (error.to_string(), written.dir.path().display().to_string());
+            let said = error.to_string();
+            let dir = written.dir.path().display().to_string();
             assert!(said.contains(&dir), "{what}: it says where: {said}");
         }
         Ok(log) => {

@@ -85,7 +85,8 @@ impl DiskLog {
         let _lock = DirLock::take(dir)?;
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
         let watch = DiskWatch::default();
-        let (shared, watching) = (log.clone(), watch.clone());
+        let shared = log.clone();
+        let watching = watch.clone();
         let flushes = GroupFlush::start(Arc::new(move |done| {
             watching.begin_write();
             let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
@@ -278,7 +279,8 @@ impl<T: Serialize> Encode for Record<T> {
 
 impl<T: DeserializeOwned> Decode for Record<T> {
     fn decode<R: io::Read>(mut r: R) -> io::Result<Self> {
-        let (len, inverted) = (u32::decode(&mut r)?, u32::decode(&mut r)?);
+        let len = u32::decode(&mut r)?;
+        let inverted = u32::decode(&mut r)?;
         if len != !inverted || len > ENTRY_BYTES_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of a record is damaged"));
         }

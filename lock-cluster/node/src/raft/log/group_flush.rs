@@ -37,7 +37,8 @@ impl GroupFlush {
         let (thread, orders) = mpsc::channel();
         let shared = Arc::new(Shared { waiting: Mutex::default(), thread });
         let work = {
-            let (shared, fsync) = (shared.clone(), fsync.clone());
+            let shared = shared.clone();
+            let fsync = fsync.clone();
             move || {
                 while let Ok(Order::BeginNext) = orders.recv() {
                     shared.begin(&fsync);

@@ -86,7 +86,8 @@ async fn what_a_snapshot_has_made_superfluous_leaves_the_disk() {
         let files = std::fs::read_dir(dir.path()).unwrap();
         files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
     };
-    let (mut most, large) = (0, entry(1, 1, 1 << 20));
+    let mut most = 0;
+    let large = entry(1, 1, 1 << 20);
     for index in 1..=100 {
         let mut next = large.clone();
         next.log_id.index = index;
@@ -158,13 +159,15 @@ async fn a_closed_log_fails_instead_of_pretending() {
 #[tokio::test]
 async fn a_vote_and_a_truncation_wait_for_their_flush() {
     const DELAY: Duration = Duration::from_millis(100);
-    let (dir, faults) = (tempfile::tempdir().unwrap(), NodeFaults::new(true, &[]));
+    let dir = tempfile::tempdir().unwrap();
+    let faults = NodeFaults::new(true, &[]);
     let mut log = LogStore::<Tokio>::new(Box::new(DiskLog::open(dir.path(), faults.clone()).unwrap()));
     log.blocking_append([entry(1, 1, 1), entry(1, 2, 1)]).await.unwrap();
     let slow = Rule { effect: Effect::Delay(DELAY), percent: 100.try_into().unwrap(), seed: 0, scope: None };
     faults.switches().arm("raft.append", slow).unwrap();
 
-    let (began, syncs) = (Instant::now(), log.syncs());
+    let began = Instant::now();
+    let syncs = log.syncs();
     log.save_vote(&Vote::new(2, 1)).await.unwrap();
     assert!(began.elapsed() >= DELAY && log.syncs() == syncs + 1, "the vote is not on the disk");
     let began = Instant::now();

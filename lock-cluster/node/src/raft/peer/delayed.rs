@@ -36,7 +36,8 @@ impl<R: AsyncRead + Unpin> AsyncRead for Delayed<R> {
         let Self { reader, faults, waiting } = self.get_mut();
         let start = buf.filled().len();
         while waiting.len() < WAITING_MAX && Pin::new(&mut *reader).poll_read(cx, buf)?.is_ready() {
-            let (read, delay) = (&buf.filled()[start..], faults.round_trip_delay());
+            let read = &buf.filled()[start..];
+            let delay = faults.round_trip_delay();
             if waiting.is_empty() && (delay.is_none() || read.is_empty()) {
                 return Poll::Ready(Ok(()));
             }

@@ -167,7 +167,8 @@ impl Peer {
     /// Returns all spares, after closing those to this member that have ended or are outdated: this
     /// node may have joined a cluster since the greeting, or the member may have been replaced.
     fn checked_spares(&self) -> MutexGuard<'_, Vec<Connection>> {
-        let (me, disk) = (self.network.identity.peer_id(), self.recorded_disk());
+        let me = self.network.identity.peer_id();
+        let disk = self.recorded_disk();
         let mut spares = self.network.spares();
         spares.retain_mut(|spare| {
             let is_same_member =
@@ -183,7 +184,8 @@ impl Peer {
 
     /// The task ends by itself, within the deadline of [`Peer::open`].
     fn open_in_background(&self, purpose: Purpose) -> oneshot::Receiver<io::Result<Connection>> {
-        let (peer, (caller, opened)) = (self.clone(), oneshot::channel());
+        let peer = self.clone();
+        let (caller, opened) = oneshot::channel();
         tokio::spawn(async move {
             if let Err(Ok(late)) = caller.send(peer.open(purpose).await) {
                 peer.keep(late);

@@ -142,7 +142,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> Pump<'s, S> {
             self.timer.as_mut().reset(due);
         }
         let Channel { sender, receiver } = channel;
-        let (hears, reaches) = (self.faults.hears(self.target), self.faults.reaches(self.target));
+        let hears = self.faults.hears(self.target);
+        let reaches = self.faults.reaches(self.target);
         let waiting = sender.waiting();
         let has_room = self.outstanding < WINDOW && waiting < WRITE_AHEAD_BYTES;
         let input = &mut self.input;

@@ -142,7 +142,8 @@ impl PeerPort {
     /// leader gets signs of life while its parts arrive.
     async fn append(&self, hello: Hello, channel: Channel, reads_signs_of_life: bool) -> io::Result<()> {
         let Channel { mut sender, receiver } = channel;
-        let (parts, mut reported) = (receiver.parts.clone(), receiver.parts.count());
+        let parts = receiver.parts.clone();
+        let mut reported = receiver.parts.count();
         let mut reports = interval(PROGRESS_EVERY);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));

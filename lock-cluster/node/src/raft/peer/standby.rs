@@ -83,7 +83,9 @@ async fn open_spares(peer: &Peer) {
 }
 
 fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
-    let (id, timing, ms) = (peer.id, peer.network.timing, round_trip.as_millis());
+    let id = peer.id;
+    let timing = peer.network.timing;
+    let ms = round_trip.as_millis();
     match slowness.note(round_trip) {
         Some(Change::Slower) => tracing::warn!(
             "member {id} answers slowly: a round trip took {ms} ms, and at most {} ms are expected. The cluster may \

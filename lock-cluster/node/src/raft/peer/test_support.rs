@@ -56,7 +56,8 @@ pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
 }
 
 pub(super) fn network(dir: &Path) -> PeerNetwork {
-    let (peers, faults) = (Arc::new(Peers::new(None)), NodeFaults::new(false, &[]));
+    let peers = Arc::new(Peers::new(None));
+    let faults = NodeFaults::new(false, &[]);
     PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
 }
 

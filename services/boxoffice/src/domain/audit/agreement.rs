@@ -157,7 +157,8 @@ impl<'a> Case<'a> {
 
     /// Compares what checkout has asked for with what billing has stored.
     fn compare_requests(&self) -> Agreement {
-        let (rows, strategy) = (self.payments.len(), self.details.charge_strategy);
+        let rows = self.payments.len();
+        let strategy = self.details.charge_strategy;
         if rows > 1 && strategy.never_charges_twice() {
             return Err(format!("billing has {rows} payments for it, although {strategy} allows one"));
         }

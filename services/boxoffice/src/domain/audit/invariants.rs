@@ -50,7 +50,8 @@ fn sold_within_capacity(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["inventory", "checkout"]);
     let mut kept = String::new();
     if let Some(event) = view.records.inventory.as_ref().map(|records| &records.event) {
-        let (sold, capacity) = (event.sold, event.capacity);
+        let sold = event.sold;
+        let capacity = event.capacity;
         if sold > capacity {
             findings.wrong(format!(
                 "{sold} tickets for {}: {} too many",
@@ -108,7 +109,9 @@ fn charged_what_it_costs(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["checkout", "gateway"]);
     let mut total_minor = 0_i64;
     for purchase in view.purchases().iter().filter(|_| view.records.gateway.is_some()) {
-        let (id, charges, net) = (&purchase.id, view.charges(purchase), view.net_minor(purchase));
+        let id = &purchase.id;
+        let charges = view.charges(purchase);
+        let net = view.net_minor(purchase);
         total_minor = total_minor.saturating_add(net);
         let due = match purchase.status {
             PurchaseStatus::Completed => purchase.amount_minor,
@@ -141,7 +144,8 @@ fn one_purchase_per_key(view: &View<'_>) -> Invariant {
         keys += 1;
         let charges: i64 = group.iter().map(|purchase| view.charges(purchase)).sum();
         if group.len() > 1 || charges > 1 {
-            let (purchases, charges) = (plural(group.len(), "purchase"), plural(charges, "charge"));
+            let purchases = plural(group.len(), "purchase");
+            let charges = plural(charges, "charge");
             findings.wrong(format!("{} has {purchases} and {charges} under one key", group[0].buyer));
         } else if let [PurchaseRecord { id, details: Some(details), .. }] = group[..]
             && details.key_owner.as_deref() != Some(id.as_str())
@@ -218,7 +222,8 @@ fn each_hold_ends_once(view: &View<'_>) -> Invariant {
     for hold in view.holds() {
         let due = if hold.status == HoldStatus::Confirmed { hold.quantity } else { 0 };
         if hold.tickets != due {
-            let (status, tickets) = (name(hold.status), plural(hold.tickets, "ticket"));
+            let status = name(hold.status);
+            let tickets = plural(hold.tickets, "ticket");
             findings.wrong(format!("hold {} of {} is {status} and has {tickets}", hold.id, hold.quantity));
         }
     }
@@ -282,7 +287,8 @@ fn no_free_seat_refused(view: &View<'_>) -> Invariant {
     let mut findings = view.check(&["inventory", "checkout"]);
     let event = view.records.inventory.as_ref().map(|records| &records.event);
     let left = event.map_or(0, |event| (event.capacity - event.sold).max(0));
-    let (refused, undersold) = (view.refused().sum::<i64>(), view.undersold());
+    let refused = view.refused().sum::<i64>();
+    let undersold = view.undersold();
     let seats = if left == 1 { "1 seat is".to_owned() } else { format!("{left} seats are") };
     if undersold > 0 {
         findings.wrong(format!("{seats} left, but {undersold} were refused as sold out"));

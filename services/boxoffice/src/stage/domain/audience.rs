@@ -123,8 +123,10 @@ impl Asking {
 
     fn view(&self) -> PollView {
         let Question { id, question, options, right, why, .. } = self.asked.clone();
-        let (is_closed, tally) = (self.poll.is_closed, self.poll.tally());
-        let (answered, tally) = (tally.iter().sum(), right.map(|_| tally));
+        let is_closed = self.poll.is_closed;
+        let tally = self.poll.tally();
+        let answered = tally.iter().sum();
+        let tally = right.map(|_| tally);
         let why = why.filter(|why| is_closed && !why.is_empty());
         PollView { id, question, options, asked_at: self.asked_at, answered, is_closed, right, why, tally }
     }

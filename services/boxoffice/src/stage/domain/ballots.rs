@@ -54,8 +54,9 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
     /// Drops an entry of the address with the most entries, and there of the connection with the most. Of those it drops the
     /// newest one with the most frequent value. A limit per address would refuse the phones of a room, which often share one.
     fn drop_one_of_the_busiest_client(&mut self) {
-        let (mut by_address, mut by_connection, mut by_value) =
-            (HashMap::new(), HashMap::new(), HashMap::new());
+        let mut by_address = HashMap::new();
+        let mut by_connection = HashMap::new();
+        let mut by_value = HashMap::new();
         for Ballot { from, value, .. } in &self.0 {
             *by_address.entry(from.ip()).or_insert(0) += 1;
             *by_connection.entry(*from).or_insert(0) += 1;

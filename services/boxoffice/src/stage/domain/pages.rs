@@ -48,7 +48,8 @@ pub(crate) struct Pages(Mutex<Vec<Weak<str>>>);
 impl Pages {
     /// Counts a page as open until the result is dropped.
     pub(crate) fn open(&self, page: String) -> Arc<str> {
-        let (page, mut streams) = (Arc::from(page), self.streams());
+        let page = Arc::from(page);
+        let mut streams = self.streams();
         streams.retain(|name| name.strong_count() > 0);
         streams.push(Arc::downgrade(&page));
         page

@@ -100,7 +100,8 @@ fn stocks(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     stream::unfold((ticks, String::new()), move |(mut ticks, sent)| {
-        let (state, request) = (state.clone(), request.clone());
+        let state = state.clone();
+        let request = request.clone();
         async move {
             ticks.tick().await;
             let new = stock(&state, &request).await.filter(|stock| *stock != sent);

@@ -53,7 +53,8 @@ impl Room {
             return view.clone();
         }
         let view = kept.read(state, cleared_at).await;
-        (kept.reading, kept.cleared_at) = (Some((Instant::now(), view.clone())), cleared_at);
+        kept.reading = Some((Instant::now(), view.clone()));
+        kept.cleared_at = cleared_at;
         view
     }
 }
@@ -74,7 +75,8 @@ impl Kept {
         // Once a seat has returned, the number that a purchase has read does not name its seat.
         let has_returns = event.as_ref().is_some_and(|event| event.returned > 0);
         if self.event_id != event_id || has_returns {
-            (self.event_id, self.tally) = (event_id, Tally::default());
+            self.event_id = event_id;
+            self.tally = Tally::default();
         }
         if let Some(event) = &event
             && !has_returns
@@ -85,7 +87,8 @@ impl Kept {
         }
         let is_protected =
             self.event_id.as_ref().and_then(room::strategy).is_some_and(Strategy::never_oversells);
-        let (counted, repeated) = (self.tally.tickets, self.tally.repeated());
+        let counted = self.tally.tickets;
+        let repeated = self.tally.repeated();
         let public_url = state.public_url.current();
         Ok(RoomView { event, cleared_at, read_at, is_protected, counted, repeated, public_url })
     }

@@ -69,7 +69,8 @@ impl Rounds {
         };
         kept.push_front((round.clone(), progress.clone()));
         kept.truncate(KEPT_MAX);
-        let (rounds, probe) = (self.clone(), round.request.probe);
+        let rounds = self.clone();
+        let probe = round.request.probe;
         self.tasks.spawn(async move { rounds.run(&plan, probe, &progress).await });
         round
     }
@@ -98,7 +99,9 @@ impl Rounds {
         // There is one running round at a time, and it is the newest.
         let mut kept = self.kept();
         let Some((round, _)) = kept.front_mut() else { return };
-        (round.status, round.result, round.detail) = (status, result, detail);
+        round.status = status;
+        round.result = result;
+        round.detail = detail;
         // Under the same lock, so that no other round comes between the two.
         if let Some(second) = round.request.second().filter(|_| !self.shutdown.is_cancelled())
             && let Ok(plan) = second.plan(RunId::fresh())

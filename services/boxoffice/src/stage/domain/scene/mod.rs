@@ -115,7 +115,8 @@ impl Scene {
                 }
                 // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
                 if column.answer.is_none() {
-                    (column.started, column.started_at) = (column.started + 1, Some(now));
+                    column.started = column.started + 1;
+                    column.started_at = Some(now);
                 }
             }
             Action::ExpireLock if !self.setup.has_lock() => {}

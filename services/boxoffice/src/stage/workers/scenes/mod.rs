@@ -105,7 +105,8 @@ impl Scenes {
         state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;
         purchases.observe(state, &mut scene).await;
 
-        let (mut running, now) = (self.running.lock().await, Instant::now());
+        let mut running = self.running.lock().await;
+        let now = Instant::now();
         if let (Some(kept), Some(owner), true) = (self.kept.lock().take(), &owner, has_vote) {
             scene.votes = kept.for_next(setup, owner, now);
         }

@@ -42,7 +42,8 @@ impl Purchases {
         // Each buyer has their own keys. So this is one purchase only if both requests are Ana's.
         let key = random();
         Self(scene.setup.challenge.buyers().map(|buyer| {
-            let (name, mut headers) = (random(), HeaderMap::from(&scene.setup.context()));
+            let name = random();
+            let mut headers = HeaderMap::from(&scene.setup.context());
             headers.insert(IDEMPOTENCY_KEY, value(&key));
             headers.insert(BREAKPOINTS, value(&name));
             let items = json!([{ "event_id": scene.event_id, "quantity": 1 }]);
@@ -113,8 +114,9 @@ impl Purchases {
 
 impl Purchase {
     fn send(&mut self, state: &AppState) {
-        let (checkout, headers, body) =
-            (state.checkout().peer.clone(), self.headers.clone(), self.body.clone());
+        let checkout = state.checkout().peer.clone();
+        let headers = self.headers.clone();
+        let body = self.body.clone();
         self.request = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let call = checkout.post("/v1/purchases").context(headers).json(&body).timeout(TIME_MAX);
             // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as any client would.
