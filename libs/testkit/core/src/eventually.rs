@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+/// How long a test waits for something that must happen. Only a failing test waits this long, so it can be
+/// generous enough for the slowest step on a busy machine.
+pub const DEADLINE: Duration = Duration::from_secs(180);
 /// The first pause between two checks. Most conditions are true very soon.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause between two checks.

@@ -1,6 +1,6 @@
 //! The lowest layer of `testkit`: the helpers that need neither a database nor a lock cluster. They panic to fail a test.
 //!
-//! * [`eventually`] waits for a condition instead of sleeping.
+//! * [`eventually`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`send`] sends a request, and returns its [`Reply`].
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
@@ -36,7 +36,7 @@ pub use breakpoint::Breakpoint;
 pub use command::{binary, blocking_command, command, inherited};
 pub use cut::cut_after;
 pub use documented::check_documented;
-pub use eventually::{eventually, found_within, wait_ready};
+pub use eventually::{DEADLINE, eventually, found_within, wait_ready};
 pub use flags::{check_flags, parse_flags, try_parse_flags};
 pub use lock_server::LockServer;
 pub use outputs::{closed_pipe, end_of, full_disk, full_pipe};
