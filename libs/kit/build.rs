@@ -6,7 +6,8 @@
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 
 fn main() {
-    let [profile, level] = ["PROFILE", "OPT_LEVEL"].map(|name| std::env::var(name).unwrap_or_default());
+    let profile = std::env::var("PROFILE").unwrap_or_default();
+    let level = std::env::var("OPT_LEVEL").unwrap_or_default();
     let name = match (profile.as_str(), level.as_str()) {
         ("debug", _) => "debug",
         ("release", "3") => "release",

@@ -98,7 +98,7 @@ async fn run<D, T, R>(
             Err(error) if rows.len() == 1 => _ = callers.remove(0).send(Err(error)),
             Err(error) if is_retryable(&error) || is_outcome_unknown(&error) => {
                 for caller in callers {
-                    _ = caller.send(Err(for_each(&error)));
+                    _ = caller.send(Err(error_of_row(&error)));
                 }
             }
             Err(_) => {
@@ -112,7 +112,7 @@ async fn run<D, T, R>(
 }
 
 /// What the failure of a batch means to each of its rows.
-fn for_each(error: &sqlx::Error) -> sqlx::Error {
+fn error_of_row(error: &sqlx::Error) -> sqlx::Error {
     match is_outcome_unknown(error) {
         true => commit_error(sqlx::Error::Protocol(error.to_string())),
         false if is_refusal_to_write(error) => cannot_write(error),

@@ -28,7 +28,7 @@ impl Primary {
     /// Returns `None` if a write was refused since the newest session began.
     pub(crate) fn get(&self) -> Option<ServerId> {
         let known = self.0.lock();
-        known.newest.filter(|_| !known.is_in_doubt)
+        if known.is_in_doubt { None } else { known.newest }
     }
 
     pub(crate) fn set(&self, server: ServerId) {

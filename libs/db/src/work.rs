@@ -57,7 +57,10 @@ impl<C: Runs> Work<C> {
 
     /// See [`Lent::ensure_on_primary`].
     pub(crate) fn ensure_on_primary(&self) -> sqlx::Result<()> {
-        self.lent.as_ref().map_or(Ok(()), Lent::ensure_on_primary)
+        match &self.lent {
+            Some(lent) => lent.ensure_on_primary(),
+            None => Ok(()),
+        }
     }
 
     /// Commits or rolls back a transaction.

@@ -201,8 +201,11 @@ impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
         source: ValueSource,
     ) -> Result<P::Value, clap::Error> {
         let is_empty = source == ValueSource::EnvVariable && value.is_empty();
-        let default = arg.and_then(|arg| arg.get_default_values().first()).filter(|_| is_empty);
-        self.0.parse_ref(command, arg, default.map_or(value, AsRef::as_ref))
+        let default = arg.and_then(|arg| arg.get_default_values().first());
+        match default {
+            Some(default) if is_empty => self.0.parse_ref(command, arg, default.as_ref()),
+            _ => self.0.parse_ref(command, arg, value),
+        }
     }
 }
 

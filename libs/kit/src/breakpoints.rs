@@ -139,7 +139,11 @@ impl Controlled {
                 if !state.waits_at(breakpoint) {
                     return;
                 }
-                paused = state.orders.pause.then(|| paused.take().unwrap_or_else(&mut pause));
+                if !state.orders.pause {
+                    paused = None;
+                } else if paused.is_none() {
+                    paused = Some(pause());
+                }
                 state.valid_until
             };
             _ = timeout_at(valid_until, changes.changed()).await;
@@ -150,8 +154,11 @@ impl Controlled {
     pub(crate) fn drops_reply_at(&self, point: &str) -> bool {
         let Some(state) = &self.state else { return false };
         state.send_if_modified(|state| {
-            state.orders.drop_reply_at.as_deref() == Some(point)
-                && !std::mem::replace(&mut state.has_dropped_reply, true)
+            let drops = state.orders.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
+            if drops {
+                state.has_dropped_reply = true;
+            }
+            drops
         })
     }
 }

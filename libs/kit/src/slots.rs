@@ -72,8 +72,12 @@ impl Slots {
     fn take_from_idle(&self, idle_min: Duration) -> Option<Slot> {
         let mut table = self.table();
         if table.taken >= table.max {
-            let (evicted, _) =
-                table.idle.first_entry().filter(|idle| idle.get().1.elapsed() >= idle_min)?.remove();
+            let oldest = table.idle.first_entry()?;
+            let (_, idle_since) = oldest.get();
+            if idle_since.elapsed() < idle_min {
+                return None;
+            }
+            let (evicted, _) = oldest.remove();
             evicted.cancel();
             table.taken -= 1;
         }

@@ -35,7 +35,9 @@ pub struct Output {
 impl Output {
     /// Starts the queues, and sends the messages of panics through them. Call it first in `main`.
     pub fn start(program: &'static str) -> Self {
-        SINKS.both().into_iter().for_each(|sink| sink.start());
+        for sink in SINKS.both() {
+            sink.start();
+        }
         panic::set_hook(Box::new(|panic| {
             // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not take the backtrace from a panic.
             let is_wanted = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");

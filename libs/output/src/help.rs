@@ -154,10 +154,12 @@ fn with_explained_values(arg: Arg) -> Arg {
         .iter()
         .filter_map(|value| Some(format!("  {}: {}\n", value.get_name(), value.get_help()?)))
         .collect();
-    match arg.get_help().filter(|_| !lines.is_empty()).map(|help| format!("{help}\n{lines} ")) {
-        Some(help) => arg.help(help).hide_possible_values(true),
-        None => arg,
+    if lines.is_empty() {
+        return arg;
     }
+    let Some(help) = arg.get_help() else { return arg };
+    let help = format!("{help}\n{lines} ");
+    arg.help(help).hide_possible_values(true)
 }
 
 /// Returns the environment variable whose value clap has refused. clap names only the flag, which the user has not typed.

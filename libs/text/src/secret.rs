@@ -16,7 +16,7 @@ impl Secret {
         let text = text.into();
         // Some editors begin a file with a byte order mark.
         let trimmed = text.trim_start_matches('\u{feff}').trim();
-        (!trimmed.is_empty()).then(|| Self(trimmed.to_owned()))
+        if trimmed.is_empty() { None } else { Some(Self(trimmed.to_owned())) }
     }
 
     /// Reads the secret from the file, or from the environment variable if there is no file.

@@ -78,7 +78,9 @@ impl AdvisoryLocks {
             return Ok(session);
         }
         let opened = self.hosts.with(|options| options.options(KEEP_ALIVE)).open(false).await?;
-        self.refused.values_mut().for_each(|retry_at| *retry_at = Instant::now() + HEAD_START);
+        for retry_at in self.refused.values_mut() {
+            *retry_at = Instant::now() + HEAD_START;
+        }
         Ok(Session { connection: opened.connection, server: opened.primary, held: BTreeMap::new() })
     }
 }

@@ -189,7 +189,10 @@ impl fmt::Display for NotConnected {
             return write!(f, "cannot connect: {cause}");
         }
         f.write_str("cannot connect")?;
-        (1..).zip(&self.0).try_for_each(|(number, cause)| write!(f, "; host {number}: {cause}"))
+        for (number, cause) in (1..).zip(&self.0) {
+            write!(f, "; host {number}: {cause}")?;
+        }
+        Ok(())
     }
 }
 

@@ -114,7 +114,9 @@ impl Parameters {
             KEYWORDS.iter().filter(|(key, _, support)| matches!(support, Warned) && self.get(key).is_some());
         let mut unused: Vec<_> = unused.map(|(key, ..)| *key).collect();
         let verifies = self.tls().is_ok_and(|tls| tls.checks_certificate());
-        unused.extend(self.get("sslrootcert").filter(|_| !verifies).map(|_| "sslrootcert"));
+        if self.get("sslrootcert").is_some() && !verifies {
+            unused.push("sslrootcert");
+        }
         unused
     }
 
@@ -122,7 +124,10 @@ impl Parameters {
     pub(super) fn connect_timeout(&self) -> anyhow::Result<Option<Duration>> {
         let seconds = self.get("connect_timeout").unwrap_or("0").trim().parse::<i32>();
         let seconds = seconds.ok().context("connect_timeout must be a number of seconds")?;
-        Ok((seconds > 0).then(|| Duration::from_secs(seconds.max(2).unsigned_abs().into())))
+        if seconds <= 0 {
+            return Ok(None);
+        }
+        Ok(Some(Duration::from_secs(seconds.max(2).unsigned_abs().into())))
     }
 
     /// Returns the options for each host, in their order.
@@ -142,7 +147,8 @@ impl Parameters {
                 "" => DEFAULT_PORT,
                 port => port.parse().ok().filter(|port| *port > 0).context("a port must be 1 to 65535")?,
             };
-            let [name, address] = [&names, &addresses].map(|list| list.get(at).copied().unwrap_or_default());
+            let name = names.get(at).copied().unwrap_or_default();
+            let address = addresses.get(at).copied().unwrap_or_default();
             self.options(name, &self.host(name, address, port)?, port)
         };
         (0..count).map(host).collect()

@@ -142,6 +142,8 @@ pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
     names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
     // PostgreSQL accepts each beginning of off, false and no.
     let is_off = ["of", "f", "n", "0"].iter().any(|off| given.contains(&format!("synchronous_commit={off}")));
-    names.extend(is_off.then_some("synchronous_commit"));
+    if is_off {
+        names.push("synchronous_commit");
+    }
     names
 }

@@ -177,7 +177,11 @@ impl SqliteDb {
                 _ = anchor.into_inner().close().await;
             }
             // Other instances still write. Waits for the transactions that began before.
-            None => drop(connection.lend().await.map(|lent| lent.end(true))),
+            None => {
+                if let Ok(lent) = connection.lend().await {
+                    lent.end(true);
+                }
+            }
         }
     }
 
@@ -189,7 +193,7 @@ impl SqliteDb {
 fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
     let path = path_of(url);
     ensure!(
-        !["", ":memory:"].map(Path::new).contains(&path.as_path()),
+        path != Path::new("") && path != Path::new(":memory:"),
         "a SQLite database must be a file, as in sqlite://data/shop.db"
     );
     let path = std::path::absolute(path)?;

@@ -50,7 +50,9 @@ pub(super) async fn check_where(
     report_wrong_urls(all);
     // Without a better instance, waiting is still the best chance of a request.
     if all.iter().any(|instance| instance.status() < Status::Unreachable) {
-        wanted.iter().filter(|instance| instance.is_lost()).for_each(|instance| instance.give_up_requests());
+        for instance in wanted.iter().filter(|instance| instance.is_lost()) {
+            instance.give_up_requests();
+        }
     }
 }
 
@@ -79,7 +81,9 @@ pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
 }
 
 fn report_wrong_urls(all: &[Arc<Instance>]) {
-    all.iter().for_each(|instance| instance.report(instance.why_wrong().as_deref()));
+    for instance in all {
+        instance.report(instance.why_wrong().as_deref());
+    }
 }
 
 /// Asks `/healthz`, which depends on no further service.

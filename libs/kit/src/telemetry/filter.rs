@@ -22,11 +22,14 @@ pub(super) fn choose(value: &str, default: &str) -> Chosen {
         return Chosen { filter: default, warning: None };
     }
     let is_complete = entries.iter().all(|entry| !entry.split('=').any(str::is_empty));
-    let Some(named) = entries.join(",").parse::<Targets>().ok().filter(|_| is_complete) else {
-        let warning = format!(
-            "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
-        );
-        return Chosen { filter: default, warning: Some(warning) };
+    let named = match entries.join(",").parse::<Targets>() {
+        Ok(named) if is_complete => named,
+        _ => {
+            let warning = format!(
+                "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
+            );
+            return Chosen { filter: default, warning: Some(warning) };
+        }
     };
     if named.default_level().is_some() {
         return Chosen { filter: named, warning: None };
