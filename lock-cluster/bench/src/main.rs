@@ -123,7 +123,10 @@ async fn run(args: &Args) -> anyhow::Result<()> {
     }
     println!("Build profiles: lock-node {of_node}, lock-bench {}.", profile::NAME);
 
-    for cluster in clusters.iter_mut().filter(|_| args.failovers > 0) {
+    if args.failovers == 0 {
+        return Ok(());
+    }
+    for cluster in &mut clusters {
         let mut took_ms = Vec::new();
         for kill in 1..=args.failovers {
             let ms = load::failover(cluster).await?.as_secs_f64() * 1e3;
@@ -154,7 +157,9 @@ async fn start_clusters(args: &Args, dir: &Path) -> anyhow::Result<Vec<Cluster>>
 async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()> {
     let names: Vec<&str> = clusters.iter().map(Cluster::name).collect();
     let mut points: Vec<Point> = args.clients.iter().map(|&clients| Point::OwnLocks { clients }).collect();
-    points.extend((args.waiters > 0).then_some(Point::OneLock { clients: args.waiters }));
+    if args.waiters > 0 {
+        points.push(Point::OneLock { clients: args.waiters });
+    }
     points.extend(args.rates.iter().map(|&per_s| Point::Open { per_s }));
     let mut samples = vec![vec![Vec::new(); clusters.len()]; points.len()];
     for round in 0..args.rounds as usize {

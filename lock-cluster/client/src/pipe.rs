@@ -150,16 +150,22 @@ async fn converse<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<
         tokio::select! {
             biased;
             frame = reader.next(RESPONSE_BYTES_MAX) => {
-                (silent_checks, idle_checks, opening) = (0, 0, None);
+                silent_checks = 0;
+                idle_checks = 0;
+                opening = None;
                 let mut next = Some(frame?.ok_or(io::ErrorKind::UnexpectedEof)?);
                 // All answers that have arrived are passed on before a caller runs.
                 while let Some(frame) = next {
                     if !frame.is_empty() {
                         let Response { id, answer } = decode(&frame)?;
+                        let call = open.remove(&id);
                         // The refusal of a repeated call does not say what became of the first one.
-                        let caller = open.remove(&id).filter(|_| answer.is_ok() || !repeated.contains(&id));
-                        // The caller may have stopped waiting.
-                        let _ = caller.map(|(_, caller)| caller.send(answer));
+                        if let Some((_, caller)) = call
+                            && (answer.is_ok() || !repeated.contains(&id))
+                        {
+                            // The caller may have stopped waiting.
+                            let _ = caller.send(answer);
+                        }
                     }
                     next = reader.take(RESPONSE_BYTES_MAX)?;
                 }

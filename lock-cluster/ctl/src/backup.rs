@@ -122,5 +122,10 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     }
     written?;
     // Otherwise a power failure could undo the new name. A folder without read access cannot be synced.
-    path.parent().and_then(|folder| File::open(folder).ok()).map_or(Ok(()), |folder| folder.sync_all())
+    if let Some(parent) = path.parent()
+        && let Ok(folder) = File::open(parent)
+    {
+        folder.sync_all()?;
+    }
+    Ok(())
 }

@@ -108,7 +108,7 @@ fn status_table(answers: &Answers) -> Table {
 /// The round trips from a member to the others, such as `2:0.4ms,3:81ms`. Scripts split a row at spaces.
 fn round_trips(measured: &[RoundTrip]) -> String {
     let show = |RoundTrip { id, round_trip_ms: ms, .. }: &RoundTrip| {
-        let decimals = usize::from(*ms < 10.0);
+        let decimals = if *ms < 10.0 { 1 } else { 0 };
         format!("{id}:{ms:.decimals$}ms")
     };
     if measured.is_empty() { "-".to_owned() } else { measured.iter().map(show).collect::<Vec<_>>().join(",") }

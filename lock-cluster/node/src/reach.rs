@@ -47,7 +47,10 @@ pub(crate) fn check(
         let addr = flag.unwrap_or(port.of(own));
         let is_name = !is_loopback(addr) && !is_unspecified(addr);
         let found = resolve(addr).filter(|found| found.ip().is_loopback() || found.ip().is_unspecified());
-        let Some(found) = found.filter(|_| is_name || flag.is_none()) else { continue };
+        let Some(found) = found else { continue };
+        if flag.is_some() && !is_name {
+            continue;
+        }
         // For each other member: whether it is on this machine, if its name resolves.
         let others = members.iter().filter(|member| member.id != own.id);
         let are_here = Vec::from_iter(others.map(|member| Some(is_here(resolve(port.of(member))?.ip()))));

@@ -94,7 +94,7 @@ impl DiskWatch {
         loop {
             sleep(DISK_CHECK_EVERY).await;
             let stall = self.check(timing).err();
-            if let Some(stall) = stall.as_ref().filter(|_| !has_stalled) {
+            if !has_stalled && let Some(stall) = &stall {
                 tracing::warn!(
                     "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready until \
                      that write ends. Check the disk; a higher {SETTING} does not help"

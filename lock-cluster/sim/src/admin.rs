@@ -101,7 +101,7 @@ impl World {
             let Ok(lock) = answered.answer else { return };
             let token = lock.and_then(|lock| lock.holder).map(|holder| holder.fencing_token.get());
             recorder.record(ADMIN, Observation::Saw(look, token));
-            if let Some(token) = token.filter(|_| breaks) {
+            if breaks && let Some(token) = token {
                 recorder.record(ADMIN, Observation::Breaks(token));
                 let command = Command::Break { name, fencing_token: FencingToken::new(token) };
                 let propose = move |member: &Member| -> BoxFuture<'static, _> {

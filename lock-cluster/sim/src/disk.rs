@@ -210,7 +210,9 @@ async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
             inner.trace.note(&[node, 0xf1u64, upto], || format!("n{node} disk: flushed"));
         }
         flushes.done.fetch_add(1, Ordering::Relaxed);
-        batch.into_iter().for_each(|(_, done)| done(Ok(())));
+        for (_, done) in batch {
+            done(Ok(()));
+        }
     }
 }
 

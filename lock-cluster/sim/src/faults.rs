@@ -181,12 +181,17 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
         }
         Fault::ChangeMembers => world.change_members(rng),
         Fault::ForgetConnections => {
-            let others = world.ids().chain(world.clients()).filter(|_| rng.random_bool(0.7));
-            others.for_each(|other| world.network.forget(node, other));
+            for other in world.ids().chain(world.clients()) {
+                if rng.random_bool(0.7) {
+                    world.network.forget(node, other);
+                }
+            }
         }
         Fault::LoseLargeMessages => {
             let bytes = rng.random_range(SIZE_LIMIT_BYTES);
-            world.ids().for_each(|other| world.network.limit_size(node, other, bytes));
+            for other in world.ids() {
+                world.network.limit_size(node, other, bytes);
+            }
         }
     }
 }

@@ -99,7 +99,7 @@ fn main() -> ExitCode {
         Command::Run { seeds, threads, size } => run_all(seeds, threads, &size),
         Command::Replay { seed, trace, size } => replay(seed, trace, &size),
     };
-    ExitCode::from(u8::from(has_failed))
+    if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 /// Runs all seeds. Returns whether a check found something.
@@ -107,7 +107,7 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
     let began = Instant::now();
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let next = AtomicU64::new(*seeds.start());
-    let total = Mutex::new((0, Counts::new()));
+    let total = Mutex::new((0_u64, Counts::new()));
     std::thread::scope(|scope| {
         for _ in 0..threads.unwrap_or_else(cores).max(1) {
             scope.spawn(|| {
@@ -121,7 +121,9 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
                     print_violations(&plan, &report);
                     let mut total = total.lock().expect("no thread panics while it counts");
                     let (failed, counts) = &mut *total;
-                    *failed += u64::from(!report.violations.is_empty());
+                    if !report.violations.is_empty() {
+                        *failed += 1;
+                    }
                     for (event, count) in report.counts {
                         *counts.entry(event).or_default() += count;
                     }
@@ -141,7 +143,9 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
 fn replay(seed: u64, trace: bool, size: &Size) -> bool {
     let plan = Plan { readable: trace, ..size.plan(seed) };
     let report = run(&plan);
-    report.lines.iter().for_each(|line| println!("{line}"));
+    for line in &report.lines {
+        println!("{line}");
+    }
     let again = run(&size.plan(seed));
     let is_equal = (report.hash, report.events) == (again.hash, again.events);
     println!("seed {seed}: {} events, hash {:016x}", report.events, report.hash);

@@ -221,13 +221,15 @@ impl Network {
             (true, _) => SLOW_DELAY_US,
         };
         let delay_us = inner.rng.random_range(range) + inner.site.round_trip(from, to).as_micros() as u64 / 2;
-        inner.lost += u64::from(is_lost);
+        if is_lost {
+            inner.lost += 1;
+        }
         let fate = if is_lost { 0 } else { delay_us };
         inner.trace.note(&[from, to, step as u64, kind.len() as u64, fate], || {
             let lost = if is_lost { ": lost" } else { "" };
             format!("{} > {} {kind} {step:?}{lost}", name(from), name(to))
         });
-        (!is_lost).then(|| Duration::from_micros(delay_us))
+        if is_lost { None } else { Some(Duration::from_micros(delay_us)) }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {

@@ -178,11 +178,15 @@ impl World {
             self.trace.tell(format!("{} continues", name(id)));
             self.scopes[&id].resume();
         }
-        self.clients.values().for_each(|client| client.set_paused(false));
+        for client in self.clients.values() {
+            client.set_paused(false);
+        }
     }
 
     pub(crate) fn repair_disks(&self) {
-        self.machines.values().for_each(|machine| machine.disk.set_slow(false));
+        for machine in self.machines.values() {
+            machine.disk.set_slow(false);
+        }
     }
 
     pub(crate) fn pause_client(&self, id: Endpoint) {
@@ -219,7 +223,9 @@ impl World {
     }
 
     pub(crate) fn stop_clients(&self) {
-        self.clients.values().for_each(Client::stop);
+        for client in self.clients.values() {
+            client.stop();
+        }
     }
 
     pub(crate) fn clients_have_finished(&self) -> bool {

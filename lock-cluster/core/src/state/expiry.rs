@@ -18,7 +18,8 @@ impl LockState {
     pub fn next_deadline(&self) -> Option<ClusterTime> {
         let session = self.index.session_ends.first().map(|&(end, _)| end);
         let wait = self.index.wait_ends.first_key_value().map(|(&(end, _), _)| end);
-        session.into_iter().chain(wait).min().map(|end| end.plus_ms(1))
+        let earliest = [session, wait].into_iter().flatten().min()?;
+        Some(earliest.plus_ms(1))
     }
 
     pub(super) fn expire(&mut self, changes: &mut Changes) -> Reply {

@@ -62,7 +62,7 @@ impl LockState {
         }
         let AcquisitionKey { session_id, acquire_id } = key;
         let names = active.names.clone();
-        changes.events.push(match active.phase {
+        let event = match active.phase {
             Phase::Granted { fencing_token, .. } => {
                 self.index.holders -= 1;
                 Event::Released { session_id, acquire_id, fencing_token, names, reason }
@@ -71,6 +71,7 @@ impl LockState {
                 self.index.wait_ends.remove(&(until, active.arrival));
                 Event::WaitEnded { session_id, acquire_id, names, reason }
             }
-        });
+        };
+        changes.events.push(event);
     }
 }

@@ -51,9 +51,7 @@ impl LockState {
             return Err(Refusal::TooManySessions);
         }
         let expires_at = self.now.plus_ms(ttl.get());
-        let acknowledged = None;
-        let acquisitions = BTreeMap::new();
-        let session = Session { ttl, label, expires_at, acknowledged, acquisitions };
+        let session = Session { ttl, label, expires_at, acknowledged: None, acquisitions: BTreeMap::new() };
         self.sessions.insert(session_id, session);
         self.index.session_ends.insert((expires_at, session_id));
         Ok(Reply::SessionOpened { ttl, created: true })
@@ -66,8 +64,8 @@ impl LockState {
     ) -> Result<Reply, Refusal> {
         let session = self.sessions.get_mut(&session_id).ok_or(Refusal::SessionExpired)?;
         let ttl = session.ttl;
-        let last_answered =
-            session.acquisitions.last_key_value().map(|(&id, _)| id).max(session.acknowledged);
+        let last_stored = session.acquisitions.last_key_value().map(|(&id, _)| id);
+        let last_answered = last_stored.max(session.acknowledged);
         if acknowledged > last_answered {
             return Err(Refusal::NeverAnswered);
         }

@@ -57,6 +57,9 @@ impl LockState {
         let Snapshot(Versioned::V1(V1 { limits, now, last_token, last_arrival, sessions })) = snapshot;
         super::invariants::check_arrivals(&sessions).map_err(RestoreError)?;
         let state = Self::with_sessions(limits, now, last_token, last_arrival, sessions);
-        state.violation().map_or(Ok(state), |violation| Err(RestoreError(violation)))
+        match state.violation() {
+            Some(violation) => Err(RestoreError(violation)),
+            None => Ok(state),
+        }
     }
 }

@@ -63,9 +63,10 @@ pub(crate) async fn keep_alive(
     ApiPath(session_id): ApiPath<SessionId>,
     request: Request,
 ) -> Result<Json<KeptAlive>, ApiError> {
-    let keep_alive = match request.body().is_end_stream() {
-        true => KeepAlive::default(),
-        false => ApiJson::from_request(request, &api).await?.0,
+    let keep_alive = if request.body().is_end_stream() {
+        KeepAlive::default()
+    } else {
+        ApiJson::from_request(request, &api).await?.0
     };
     match api.service.answer(Call::KeepAlive(session_id, keep_alive)).await? {
         Done::KeptAlive(alive) => Ok(Json(alive)),
@@ -123,7 +124,8 @@ pub(crate) async fn acquire(
         AcquireAnswer::Ended(EndReason::Broken) => Some("broken"),
         _ => None,
     };
-    match granted(acquire_id, answer).map_err(|problem| ApiError::from(problem).because(reason))? {
+    let done = granted(acquire_id, answer).map_err(|problem| ApiError::from(problem).because(reason))?;
+    match done {
         Done::Granted(granted) => {
             span.record("fencing_token", granted.fencing_token.get());
             Ok((StatusCode::CREATED, Json(granted)))

@@ -97,7 +97,8 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Whether this is the member that founds the cluster (the lowest id), and its log is empty.
     pub async fn may_found(&self) -> anyhow::Result<bool> {
-        Ok(self.configured.keys().next() == Some(&self.id) && !self.raft.is_initialized().await?)
+        let has_lowest_id = self.configured.keys().next() == Some(&self.id);
+        Ok(has_lowest_id && !self.raft.is_initialized().await?)
     }
 
     /// Founds `cluster` with the configured members and their disks. The caller has made sure that there is no other one.

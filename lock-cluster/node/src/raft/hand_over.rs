@@ -32,11 +32,11 @@ impl<R: ServiceRt> Consensus<R> {
     pub async fn hand_over(&self, status: &ClusterStatus) {
         let round_trip = self.farthest().unwrap_or_default();
         // Two round trips carry the request, the election and the successor's first message.
-        let [try_max, total_max] =
-            [TRY_MAX, HAND_OVER_MAX].map(|limit| self.timing.scale(limit) + 2 * round_trip);
+        let try_max = self.timing.scale(TRY_MAX) + 2 * round_trip;
+        let total_max = self.timing.scale(HAND_OVER_MAX) + 2 * round_trip;
         // A silence counts from the sending of the last heartbeat that was answered.
-        let successors =
-            successors(status, self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip);
+        let silent_max = self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip;
+        let successors = successors(status, silent_max);
         if successors.is_empty() {
             return;
         }

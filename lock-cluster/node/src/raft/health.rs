@@ -52,13 +52,21 @@ pub(super) enum Trouble {
 
 impl Health {
     pub(super) fn new(timing: Timing) -> Self {
-        let [unanswered, uncommitted, in_trouble] = [Duration::ZERO; 3];
-        Self { timeout: timing.election_timeout(), unanswered, uncommitted, in_trouble, log: Log::default() }
+        Self {
+            timeout: timing.election_timeout(),
+            unanswered: Duration::ZERO,
+            uncommitted: Duration::ZERO,
+            in_trouble: Duration::ZERO,
+            log: Log::default(),
+        }
     }
 
     /// Counts one heartbeat. `answered` is the age of the last message that a majority has answered.
     pub(super) fn step(&mut self, answered: Option<Duration>, log: Log) {
-        self.unanswered = answered.filter(|age| *age < self.timeout).unwrap_or(self.unanswered + HEARTBEAT);
+        self.unanswered = match answered {
+            Some(age) if age < self.timeout => age,
+            _ => self.unanswered + HEARTBEAT,
+        };
         let is_waiting = log.committed == self.log.committed && log.committed < log.last;
         self.uncommitted = if is_waiting { self.uncommitted + HEARTBEAT } else { Duration::ZERO };
         self.in_trouble = if self.trouble().is_some() { self.in_trouble + HEARTBEAT } else { Duration::ZERO };
@@ -69,7 +77,10 @@ impl Health {
         if self.unanswered >= self.timeout * UNANSWERED_MAX {
             return Some(Trouble::Unanswered);
         }
-        (self.uncommitted >= self.timeout * UNCOMMITTED_MAX).then_some(Trouble::Uncommitted)
+        if self.uncommitted >= self.timeout * UNCOMMITTED_MAX {
+            return Some(Trouble::Uncommitted);
+        }
+        None
     }
 
     /// Whether to send no heartbeat now. Entries need no such rule: a leader without answers accepts

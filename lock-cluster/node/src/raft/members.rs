@@ -58,8 +58,11 @@ impl<R: ServiceRt> Consensus<R> {
     pub(crate) fn other_members(&self) -> BTreeMap<u64, PeerNode> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
+        if self.is_removed(&metrics) {
+            return BTreeMap::new();
+        }
         let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.id);
-        others.filter(|_| !self.is_removed(&metrics)).map(|(id, node)| (*id, node.clone())).collect()
+        others.map(|(id, node)| (*id, node.clone())).collect()
     }
 
     /// Asks for votes now, instead of after an election timeout: a new cluster has no leader.
@@ -80,14 +83,20 @@ impl<R: ServiceRt> Consensus<R> {
         let metrics = metrics.borrow_watched();
         let newest = &metrics.membership_config;
         let is_outdated = its_membership > *newest.log_id() || self.is_removed(&metrics);
-        newest.membership().get_node(&member)?.disk.filter(|_| !is_outdated)
+        if is_outdated {
+            return None;
+        }
+        newest.membership().get_node(&member)?.disk
     }
 
     /// On a leader: records the disks of members that have none in the log and have shown one.
     pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
         let with_disk = |(id, node): (&u64, &PeerNode)| {
-            let disk = Some(*shown.get(id)?);
-            node.disk.is_none().then(|| (*id, PeerNode { disk, ..node.clone() }))
+            if node.disk.is_some() {
+                return None;
+            }
+            let disk = *shown.get(id)?;
+            Some((*id, PeerNode { disk: Some(disk), ..node.clone() }))
         };
         self.record(|log| log.iter().filter_map(with_disk).collect()).await;
     }

@@ -71,7 +71,12 @@ impl<R: ServiceRt> Consensus<R> {
         };
         let timers = Timers::new(consensus.clone());
         let stopping = consensus.stopping.clone();
-        drop(R::spawn(async move { drop(R::select2(stopping.cancelled(), timers.run()).await) }));
+        let run_timers = async move {
+            // Ends when this member stops, or when the library has stopped.
+            let _ = R::select2(stopping.cancelled(), timers.run()).await;
+        };
+        // The task continues without its handle.
+        drop(R::spawn(run_timers));
         Ok(consensus)
     }
 }

@@ -88,9 +88,13 @@ impl<R: ServiceRt> Timers<R> {
         self.health = Health::new(*timing);
         is_in_trouble.store(false, Ordering::Relaxed);
         // `with_raft_state` would log an error if the timers end while it waits.
-        let (read, seen) = oneshot::channel();
-        raft.external_request(|state| _ = read.send((*state.vote_ref(), state.vote_last_modified()))).await?;
-        let seen = seen.await.map_err(|_| Fatal::Stopped)?;
+        let (sender, receiver) = oneshot::channel();
+        raft.external_request(|state| {
+            let seen = (*state.vote_ref(), state.vote_last_modified());
+            let _ = sender.send(seen);
+        })
+        .await?;
+        let seen = receiver.await.map_err(|_| Fatal::Stopped)?;
         if self.seen != Some(seen) {
             self.election_at = self.next_election(seen);
             self.seen = Some(seen);
@@ -166,8 +170,9 @@ pub fn without_lease<R: ServiceRt>(mut answer: AppendResult<Cfg<R>>) -> AppendRe
 
 /// Returns how many voters have their turn before `me`. The order begins after the leader's id.
 fn place(me: u64, leader: u64, voters: &[u64]) -> u32 {
+    // `false` sorts before `true`, so the ids above the leader's come first.
     let order = |id: u64| (id <= leader, id);
-    voters.iter().map(|id| u32::from(order(*id) < order(me))).sum()
+    voters.iter().filter(|&&id| order(id) < order(me)).count() as u32
 }
 
 fn random<R: ServiceRt>(most: Duration) -> Duration {

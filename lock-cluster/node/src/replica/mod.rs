@@ -152,13 +152,13 @@ impl Replica {
     /// that repeats its acquire in time has a new delivery, and keeps its place.
     pub(crate) fn unattended(&self) -> Vec<Command> {
         let inner = self.lock();
-        let deliveries = inner.state.waiting_deliveries();
-        let unattended = deliveries.filter(|&(session_id, acquire_id, delivery)| {
-            !inner.waiters.contains((session_id, acquire_id), delivery)
-        });
-        let abandon =
-            |(session_id, acquire_id, delivery)| Command::Abandon { session_id, acquire_id, delivery };
-        unattended.map(abandon).collect()
+        let mut abandons = Vec::new();
+        for (session_id, acquire_id, delivery) in inner.state.waiting_deliveries() {
+            if !inner.waiters.contains((session_id, acquire_id), delivery) {
+                abandons.push(Command::Abandon { session_id, acquire_id, delivery });
+            }
+        }
+        abandons
     }
 
     /// Ends the waits that began before `term`: see `waiters.rs`.

@@ -70,7 +70,9 @@ impl Summary {
     }
 
     fn add(&mut self, kind: ActionKind, names: &LockNames, token: Option<FencingToken>) {
-        self.more += usize::from(self.shown.is_some());
+        if self.shown.is_some() {
+            self.more += 1;
+        }
         // A release often shares its entry with the next acquire, which says more.
         if matches!(self.shown, None | Some((ActionKind::Release, ..))) {
             self.shown = Some((kind, Some(names.clone()), token));

@@ -61,6 +61,7 @@ impl<R: ServiceRt> Batcher<R> {
         let in_progress = Arc::new(Semaphore::new(COMMANDS_IN_PROGRESS_MAX));
         let mut next = NextEntry::default();
         loop {
+            // 1. Wait for a slot, and collect the commands of the next entry.
             let filling = async {
                 let slot = match extra_slots.clone().try_acquire_owned() {
                     Ok(extra) if late_entries.load(Relaxed) > 0 => extra,
@@ -75,12 +76,16 @@ impl<R: ServiceRt> Batcher<R> {
             let Some(Some((slot, room))) = stopped.run_until_cancelled(filling).await else {
                 break;
             };
+
+            // 2. Submit the entry. Only this task does that, so the entries keep their order.
             let NextEntry { commands, answers, acquires, .. } = take(&mut next);
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
             let without_caller = commands.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
             let without_caller: Vec<Command> = without_caller.map(|(command, _)| command.clone()).collect();
             let failed = self.collector.failed.clone();
             let submitted = self.submit(commands).await;
+
+            // 3. In another task, wait for the commit and answer the callers.
             let consensus = self.consensus.clone();
             let faults = self.faults.clone();
             let late_entries = late_entries.clone();
@@ -100,8 +105,10 @@ impl<R: ServiceRt> Batcher<R> {
                 if outcome.is_err() {
                     failed.add(without_caller);
                 }
-                drop((room, acquires));
-                answer(after_commit::<R>(&faults, outcome).await, answers);
+                drop(room);
+                drop(acquires);
+                let outcome = after_commit::<R>(&faults, outcome).await;
+                answer(outcome, answers);
             };
             drop(R::spawn(finish.instrument(span)));
         }
@@ -127,7 +134,10 @@ async fn after_commit<R: ServiceRt>(
             R::sleep(delay).await;
             outcome
         }
-        Some(AfterCommit::DropReply) => outcome.and(Err(Reason::OutcomeUnknown.into())),
+        Some(AfterCommit::DropReply) => match outcome {
+            Ok(_replies) => Err(Reason::OutcomeUnknown.into()),
+            Err(problem) => Err(problem),
+        },
     }
 }
 

@@ -93,7 +93,9 @@ async fn abandon_unattended<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queu
     R::sleep(within).await;
     for commands in unattended.chunks(BATCH) {
         // Without effect if this member does not lead any more: the next leader does the same.
-        commands.iter().cloned().for_each(|abandon| queue.tell(abandon));
+        for abandon in commands {
+            queue.tell(abandon.clone());
+        }
         R::sleep(BATCH_PAUSE).await;
     }
 }

@@ -122,10 +122,9 @@ impl<R: ServiceRt> LockService<R> {
             Call::Close(session_id) => Command::CloseSession { session_id },
             Call::Release(session_id, acquire_id) => Command::Release { session_id, acquire_id },
             Call::Acquire(session_id, acquire) => {
-                return granted(
-                    acquire.acquire_id,
-                    self.acquire_traced(batching, session_id, acquire).await?,
-                );
+                let acquire_id = acquire.acquire_id;
+                let answer = self.acquire_traced(batching, session_id, acquire).await?;
+                return granted(acquire_id, answer);
             }
         };
         match self.propose_with(batching, command).await? {

@@ -25,10 +25,10 @@ pub(super) async fn work(client: Arc<Client>, session: Arc<Session>) {
     // Limited, so that sessions are also closed while others wait for them.
     let attempts = client.rng().random_range(3..40);
     for _ in 0..attempts {
-        let Some(id) = session.rules(|rules| rules.begin(local_time())).filter(|_| !client.is_stopping())
-        else {
+        let Some(id) = session.rules(|rules| rules.begin(local_time())) else { break };
+        if client.is_stopping() {
             break;
-        };
+        }
         let worker = Worker { client: &client, session: &session, id };
         past.push((id, worker.attempt().await));
         SimRt::sleep(client.millis(0..150)).await;

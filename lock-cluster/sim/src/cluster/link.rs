@@ -83,7 +83,9 @@ impl Link {
             return answer.map_err(|_| unreachable("too late"))?;
         }
         let connection = self.spares.take_for_call().await.ok_or_else(|| unreachable("no connection"))?;
-        call.await.inspect(|_| self.spares.keep(Purpose::Call, connection))
+        let answer = call.await?;
+        self.spares.keep(Purpose::Call, connection);
+        Ok(answer)
     }
 
     async fn newly_connected<T>(

@@ -95,7 +95,9 @@ impl Spares {
 
     async fn replace_silent(&self) -> Option<Connection> {
         SimRt::sleep(CALL_OVERDUE).await;
-        self.connect().await.inspect(|_| self.alive().clear())
+        let connection = self.connect().await?;
+        self.alive().clear();
+        Some(connection)
     }
 
     /// Measures the round trip and replaces the spares, for as long as the node runs.

@@ -134,7 +134,11 @@ where
             }
             self.outstanding += 1;
             let fits = self.network.fits(self.way, || bytes_of(&request));
-            if !self.up.as_mut().is_some_and(|up| fits && up.send(request)) {
+            let is_sent = match &mut self.up {
+                Some(up) if fits => up.send(request),
+                _ => false,
+            };
+            if !is_sent {
                 self.up = None;
             }
         }

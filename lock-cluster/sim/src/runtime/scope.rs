@@ -90,13 +90,19 @@ impl Scope {
         });
         let scoped = Scoped { scope, task, future: Some(Box::pin(future)) };
         let (result, joined) = oneshot::channel();
-        executor::spawn(async move { drop(scoped.await.map(|output| result.send(output))) });
+        executor::spawn(async move {
+            if let Some(output) = scoped.await {
+                let _ = result.send(output);
+            }
+        });
         joined
     }
 
     fn wake_all(&self) {
         let wakers: Vec<Waker> = self.inner().tasks.values().cloned().collect();
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {

@@ -81,13 +81,25 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 Scope::spawn(Some(scope), async move { leader.hand_over().await }).await.expect("no panic");
                 world.crash(id).await;
             }
-            Loss::Deaf => world.ids().for_each(|other| world.network.cut(other, id)),
-            Loss::LargeMessages => world.ids().for_each(|other| world.network.limit_size(id, other, 20)),
+            Loss::Deaf => {
+                for other in world.ids() {
+                    world.network.cut(other, id);
+                }
+            }
+            Loss::LargeMessages => {
+                for other in world.ids() {
+                    world.network.limit_size(id, other, 20);
+                }
+            }
             Loss::Connections => {
-                [(1, 2), (1, 3), (2, 3)].into_iter().for_each(|(one, other)| world.network.forget(one, other))
+                for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+                    world.network.forget(one, other);
+                }
             }
             Loss::Far(round_trip) => {
-                world.ids().for_each(|other| world.network.set_round_trip(other, id, round_trip));
+                for other in world.ids() {
+                    world.network.set_round_trip(other, id, round_trip);
+                }
                 // Until then, the leader can still accept commands.
                 SimRt::sleep(Duration::from_secs(1)).await;
             }

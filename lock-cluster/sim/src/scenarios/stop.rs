@@ -47,7 +47,11 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
             Mishap::Nothing => {}
             Mishap::Crash(at) => world.crash(followers[at]).await,
             Mishap::Pause(at) => world.pause(followers[at]),
-            Mishap::PauseAll => followers.iter().for_each(|&follower| world.pause(follower)),
+            Mishap::PauseAll => {
+                for &follower in &followers {
+                    world.pause(follower);
+                }
+            }
         }
 
         let began = world.elapsed();

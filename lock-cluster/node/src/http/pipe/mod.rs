@@ -90,10 +90,13 @@ pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Respon
         if lists(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
     let extensions = request.extensions_mut();
     let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Slot>>());
-    let Some((upgrade, slot)) = connection.filter(|_| is_asked_for) else {
-        let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, "upgrade-required")
-            .detail(format!("a pipe needs the headers Connection: upgrade and Upgrade: {PROTOCOL}"));
-        return with_upgrade(problem.into_response());
+    let (upgrade, slot) = match connection {
+        Some(connection) if is_asked_for => connection,
+        _ => {
+            let problem = Problem::new(StatusCode::UPGRADE_REQUIRED, "upgrade-required")
+                .detail(format!("a pipe needs the headers Connection: upgrade and Upgrade: {PROTOCOL}"));
+            return with_upgrade(problem.into_response());
+        }
     };
     let tasks = api.pipes.tasks.clone();
     tasks.spawn(async move {

@@ -82,7 +82,10 @@ impl<R: ServiceRt> LogStore<R> {
         let (told, flushed) = R::Oneshot::channel();
         self.with(|device| {
             write(device)?;
-            device.flush(Box::new(move |result| drop(told.send(result))))
+            device.flush(Box::new(move |result| {
+                // The caller may have stopped waiting.
+                let _ = told.send(result);
+            }))
         })?;
         flushed.await.unwrap_or_else(|_| {
             Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log was closed before the write was durable"))
@@ -116,12 +119,14 @@ impl<R: ServiceRt> RaftLogReader<Cfg<R>> for LogStore<R> {
         let Range { start, end } = half_open(&range);
         let log = self.clone();
         let chunks = futures::stream::try_unfold(start, move |next| {
-            let chunk = log.entries(next..end.min(next.saturating_add(APPLY_ENTRIES_MAX)), READ_BYTES_MAX);
+            let chunk_end = end.min(next.saturating_add(APPLY_ENTRIES_MAX));
+            let chunk = log.entries(next..chunk_end, READ_BYTES_MAX);
             async move {
                 let chunk = chunk?;
                 let Some(last) = chunk.last() else { return Ok(None) };
                 let next = last.log_id.index + 1;
-                Ok::<_, io::Error>(Some((futures::stream::iter(chunk.into_iter().map(Ok)), next)))
+                let entries = futures::stream::iter(chunk.into_iter().map(Ok));
+                Ok::<_, io::Error>(Some((entries, next)))
             }
         });
         Box::pin(futures::TryStreamExt::try_flatten(chunks))
@@ -152,9 +157,11 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
         self.with(|device| {
             // Not before the entry is there, and never lower than before.
             let state = device.state();
-            match committed.filter(|_| state.last >= committed && state.committed < committed) {
-                Some(committed) => device.save_committed(committed),
-                None => Ok(()),
+            let is_in_log = state.last >= committed;
+            let is_higher = state.committed < committed;
+            match committed {
+                Some(committed) if is_in_log && is_higher => device.save_committed(committed),
+                _ => Ok(()),
             }
         })
     }

@@ -37,7 +37,7 @@ impl RaftNetworkFactory<C> for PeerNetwork {
             // It was added just now. The disk that it has shown before may not be recorded: the member may have been
             // removed since, and come back under its id with another disk.
             self.peers.forget_disk(target);
-            self.close_spares(|hello| (hello.to, hello.purpose) == (target, Purpose::Append));
+            self.close_spares(|hello| hello.to == target && hello.purpose == Purpose::Append);
         }
         PeerLink { peer: self.peer(target, node), idle: None }
     }
@@ -71,7 +71,14 @@ impl Peer {
 
     /// The answer counts for as long as the election lasts.
     async fn ask_vote(&self, call: Call) -> Result<VoteResponse<C>, RPCError<C>> {
-        match self.call(call).await.inspect_err(|error| self.report(error)).map_err(unreachable)?.answer {
+        let answered = match self.call(call).await {
+            Ok(answered) => answered,
+            Err(error) => {
+                self.report(&error);
+                return Err(unreachable(error));
+            }
+        };
+        match answered.answer {
             Answer::Vote(response) => Ok(response),
             other => Err(unreachable(unexpected(other))),
         }
@@ -79,7 +86,8 @@ impl Peer {
 
     async fn call(&self, call: Call) -> io::Result<Answered<Answer>> {
         self.pass_faults().await?;
-        let mut first = pin!(self.call_over(self.connection(Purpose::Call).await?, &call));
+        let connection = self.connection(Purpose::Call).await?;
+        let mut first = pin!(self.call_over(connection, &call));
         // A spare can be dead without a sign: a firewall has forgotten it. If a new connection
         // opens while this one is still silent, the other spares are probably dead, too.
         let replacement = async {
@@ -238,7 +246,8 @@ impl RaftNetworkV2<C> for PeerLink {
         req: TransferLeaderRequest<C>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        match self.peer.call(Call::TransferLeader(req)).await.map_err(unreachable)?.answer {
+        let answered = self.peer.call(Call::TransferLeader(req)).await.map_err(unreachable)?;
+        match answered.answer {
             Answer::LeaderTransferred => Ok(Ok(())),
             other => Err(unreachable(unexpected(other))),
         }

@@ -134,7 +134,10 @@ pub(super) async fn receive(
         }
     }
     channel.sender.send(&(Welcome { disk: me.disk, refusal }, peers.notes_for(hello.from.member))).await?;
-    Ok(refusal.map_or(Ok(Accepted { hello, reads_signs_of_life }), Err))
+    match refusal {
+        Some(refusal) => Ok(Err(refusal)),
+        None => Ok(Ok(Accepted { hello, reads_signs_of_life })),
+    }
 }
 
 /// Returns why the sender of this hello must be refused, if it must.

@@ -73,13 +73,14 @@ impl Mark {
     /// Says how an operator overrules the mark. Returns `None` if there is no mark.
     pub(crate) fn last_resort(&self) -> Option<String> {
         let path = self.path();
-        path.exists().then(|| {
-            format!(
-                "If neither is possible, you can force this copy to start. Then fencing tokens can repeat, and a \
-                 lock can have two holders. To take that risk, stop all members, and delete the file {}",
-                path.display()
-            )
-        })
+        if !path.exists() {
+            return None;
+        }
+        Some(format!(
+            "If neither is possible, you can force this copy to start. Then fencing tokens can repeat, and a \
+             lock can have two holders. To take that risk, stop all members, and delete the file {}",
+            path.display()
+        ))
     }
 
     fn path(&self) -> PathBuf {

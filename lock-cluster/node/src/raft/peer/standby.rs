@@ -79,7 +79,9 @@ async fn open_spares(peer: &Peer) {
     let missing = |purpose| (peer.count_spares(purpose)..SPARES).map(move |_| purpose);
     let purposes: Vec<Purpose> = missing(Purpose::Call).chain(missing(Purpose::Append)).collect();
     let opened = join_all(purposes.into_iter().map(|purpose| peer.open(purpose))).await;
-    opened.into_iter().flatten().for_each(|connection| peer.keep(connection));
+    for connection in opened.into_iter().flatten() {
+        peer.keep(connection);
+    }
 }
 
 fn report(peer: &Peer, round_trip: Duration, slowness: &mut Slowness) {
