@@ -58,7 +58,10 @@ pub fn fit(text: &str) -> String {
 /// Formats a table. If it is wider than the terminal, its longest cells get several lines.
 pub fn table(table: &mut Table) -> String {
     let whole = table.trim_fmt();
-    let Some((_, columns)) = size().filter(|_| !has_room_for(&whole)) else { return whole };
+    let Some((_, columns)) = size() else { return whole };
+    if has_room_for(&whole) {
+        return whole;
+    }
     table
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_width(columns.saturating_add(PADDING))
@@ -78,8 +81,10 @@ pub fn steps(rows: &[Vec<String>]) -> String {
     let mut lines = Vec::new();
     for row in rows {
         for at in 0..row[1].lines().count().max(row[2].lines().count()) {
-            let [number, left, right] =
-                [0, 1, 2].map(|column| row[column].lines().nth(at).unwrap_or_default());
+            let line_of = |column: usize| row[column].lines().nth(at).unwrap_or_default();
+            let number = line_of(0);
+            let left = line_of(1);
+            let right = line_of(2);
             lines.push(format!("{number:numbers$}{left:first$}{right}").trim_end().to_owned());
         }
     }

@@ -61,13 +61,18 @@ impl Part {
 
     /// Returns the lines that name the next part, and that of the short plan if it is another one.
     pub fn what_follows(self, program: &str, lang: Lang) -> String {
-        let [whole, short] =
-            [WHOLE, SHORT].map(|plan| plan.iter().copied().skip_while(|part| *part != self).nth(1));
+        let next_in = |plan: &[Self]| plan.iter().copied().skip_while(|part| *part != self).nth(1);
+        let whole = next_in(WHOLE);
+        let short = next_in(SHORT);
         let mut lines = Vec::new();
-        if let Some(next) = whole.map(|part| part.command(program, lang)) {
+        if let Some(part) = whole {
+            let next = part.command(program, lang);
             lines.push(tr!(lang, "Next:    {next}", "Sigue:  {next}"));
         }
-        if let Some(next) = short.filter(|_| short != whole).map(|part| part.command(program, lang)) {
+        if short != whole
+            && let Some(part) = short
+        {
+            let next = part.command(program, lang);
             lines.push(tr!(lang, "In the plan for 90 minutes: {next}", "En el plan de 90 minutos: {next}"));
         }
         if [whole, short].contains(&Some(Worksheet)) {

@@ -65,7 +65,9 @@ impl Bench {
         let url = match &target {
             Some(url) if !needs_own => url.clone(),
             target => {
-                target.iter().for_each(|_| pager.note(say(words::NOT_TARGET)));
+                if target.is_some() {
+                    pager.note(say(words::NOT_TARGET));
+                }
                 pager.note(say(words::STARTING));
                 let dir = tempfile::tempdir().context("cannot create a temporary folder")?;
                 let shop = start_shop(dir.path().to_owned()).await?;

@@ -29,7 +29,8 @@ pub(crate) async fn opposite_order(bench: &Bench) -> anyhow::Result<RightGuess> 
     let ana = client(bench, "Ana", TTL).await?;
     let ben = client(bench, "Ben", TTL).await?;
     let run = RunId::fresh();
-    let [a, b] = ["a", "b"].map(|seat| format!("seat/{run}/{seat}"));
+    let a = format!("seat/{run}/a");
+    let b = format!("seat/{run}/b");
     let only_a = [a.clone()];
     let only_b = [b.clone()];
 

@@ -17,7 +17,8 @@ fn sell(order: u8, lang: Lang) -> (Vec<String>, usize) {
     let mut seen = [None; 2];
     let mut steps = Vec::new();
     for step in 0..4 {
-        let buyer = usize::from((order >> step) & 1 == 0);
+        let is_first_buyer = (order >> step) & 1 == 1;
+        let buyer = if is_first_buyer { 0 } else { 1 };
         let action = match seen[buyer] {
             None => {
                 seen[buyer] = Some(free);

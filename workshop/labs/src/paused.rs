@@ -56,7 +56,8 @@ pub(crate) async fn lock_expired(bench: &Bench, quiz: &Quiz<'_>) -> anyhow::Resu
     let mut results = Vec::new();
     let mut scenes = Vec::new();
     for (at, (name, ..)) in SALES.into_iter().enumerate() {
-        let [ana, ben] = [ANA, BEN].map(|buyer| bench.outcome(&answers[2 * at + buyer]));
+        let ana = bench.outcome(&answers[2 * at + ANA]);
+        let ben = bench.outcome(&answers[2 * at + BEN]);
         rows.push(vec![bench.say(name), ana, ben, bench.say(refused_by(&steps[at]))]);
         let audit = bench.audit(&plans[at]).await?;
         results.push((audit.sold, refused_by(&steps[at])));

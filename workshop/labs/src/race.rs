@@ -153,5 +153,5 @@ async fn compare(bench: &Bench, rounds: &[(Word, Strategy)]) -> anyhow::Result<O
         ]);
     }
     bench.table(&rows).await?;
-    Ok(first.filter(|_| seen))
+    if seen { Ok(first) } else { Ok(None) }
 }

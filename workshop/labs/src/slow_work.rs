@@ -88,7 +88,8 @@ pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
         let calls = sale.calls.map_or(bench.say(UNKNOWN), |calls| calls.to_string());
         rows.push(vec![bench.say(name), sale.sold.to_string(), calls]);
     }
-    let effect = quiz.answer_with(&rows, right.filter(|_| is_seen)).await?;
+    let right = if is_seen { right } else { None };
+    let effect = quiz.answer_with(&rows, right).await?;
     if effect == Effect::Seen {
         // In both plans, this is the last lab that compares protections.
         bench.pager.pause(TO_ADVICE).await?;

@@ -13,15 +13,14 @@ pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by == FoundBy::Clock {
         return Some(clock(failure, lang));
     }
-    let forgotten = failure.outputs.iter().any(|(_, output)| reports_missing_await(output)).then(|| {
-        tr!(
+    if failure.outputs.iter().any(|(_, output)| reports_missing_await(output)) {
+        return Some(tr!(
             lang,
             "An `await` is missing. The output below names the line.",
             "Falta un `await`. La salida de abajo indica la línea."
-        )
-    });
-    forgotten
-        .or_else(|| kept_lock(failure, lang))
+        ));
+    }
+    kept_lock(failure, lang)
         .or_else(|| outage(failure, lang))
         .or_else(|| several_tickets(failure, lang))
         .or_else(|| random_lock(failure, lang))
@@ -61,13 +60,14 @@ fn clock(failure: &Failure, lang: Lang) -> String {
 }
 
 fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
-    matches!(failure.wrong, Wrong::KeptLock { .. }).then(|| {
-        tr!(
-            lang,
-            "The next buyer must wait until that lock expires. Release it on every path, also before an early return.",
-            "El siguiente comprador debe esperar a que caduque. Libéralo siempre, también si el programa sale antes."
-        )
-    })
+    if !matches!(failure.wrong, Wrong::KeptLock { .. }) {
+        return None;
+    }
+    Some(tr!(
+        lang,
+        "The next buyer must wait until that lock expires. Release it on every path, also before an early return.",
+        "El siguiente comprador debe esperar a que caduque. Libéralo siempre, también si el programa sale antes."
+    ))
 }
 
 fn outage(failure: &Failure, lang: Lang) -> Option<String> {
@@ -107,13 +107,15 @@ fn carts(failure: &Failure, lang: Lang) -> Option<String> {
         ));
     }
     let [of_ana, of_ben] = BOTH.map(|who| calls(who).flat_map(Call::lock_names).collect::<Vec<_>>());
-    (!of_ana.is_empty() && !of_ana.iter().any(|name| of_ben.contains(name))).then(|| {
-        tr!(
-            lang,
-            "Both want rock, but their locks have different names, so neither waits. Take one lock for each event.",
-            "Los dos quieren rock, pero sus bloqueos tienen nombres distintos y ninguno espera. Toma un bloqueo por evento."
-        )
-    })
+    let share_a_lock = of_ana.iter().any(|name| of_ben.contains(name));
+    if of_ana.is_empty() || share_a_lock {
+        return None;
+    }
+    Some(tr!(
+        lang,
+        "Both want rock, but their locks have different names, so neither waits. Take one lock for each event.",
+        "Los dos quieren rock, pero sus bloqueos tienen nombres distintos y ninguno espera. Toma un bloqueo por evento."
+    ))
 }
 
 fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
@@ -142,13 +144,15 @@ fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
         return None;
     }
     let calls = failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
-    calls.flat_map(Call::lock_names).any(|name| failure.random_names.contains(name)).then(|| {
-        tr!(
-            lang,
-            "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
-            "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
-        )
-    })
+    let has_random_name = calls.flat_map(Call::lock_names).any(|name| failure.random_names.contains(name));
+    if !has_random_name {
+        return None;
+    }
+    Some(tr!(
+        lang,
+        "The name of a lock differs in each run: it is made from the clock, or from another value that changes.",
+        "El nombre de un bloqueo es distinto en cada ejecución: se crea con el reloj, o con otro valor que cambia."
+    ))
 }
 
 fn keys(failure: &Failure, lang: Lang) -> Option<String> {

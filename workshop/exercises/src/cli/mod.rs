@@ -128,7 +128,11 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
     if let Some((name, rest)) = args.command.split_first() {
         let program =
             Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
-        Language::ALL.into_iter().filter_map(|it| old_helper::update(it, lang)).for_each(|line| note(&line));
+        for language in Language::ALL {
+            if let Some(line) = old_helper::update(language, lang) {
+                note(&line);
+            }
+        }
         return check::run(exercise, &program, lang, args.watch).await;
     }
     if args.watch {

@@ -176,8 +176,12 @@ impl<'a> Narrator<'a> {
     }
 
     fn version(&self, version: Option<u64>) -> String {
-        let shown = version.filter(|_| self.shows_versions);
-        shown.map(|version| tr!(self.lang, ", version {version}", ", versión {version}")).unwrap_or_default()
+        match version {
+            Some(version) if self.shows_versions => {
+                tr!(self.lang, ", version {version}", ", versión {version}")
+            }
+            _ => String::new(),
+        }
     }
 
     fn number(&mut self, name: &Name) -> usize {

@@ -77,7 +77,10 @@ impl<'a> Sources<'a> {
 /// Returns the first bytes of a file.
 pub(super) fn beginning(path: &Path) -> Option<Vec<u8>> {
     // Opening a pipe could wait for ever.
-    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    if !path.is_file() {
+        return None;
+    }
+    let file = File::open(path).ok()?;
     let mut bytes = Vec::new();
     file.take(READ_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(bytes)

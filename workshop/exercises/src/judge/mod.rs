@@ -282,7 +282,9 @@ impl<'a> Judge<'a> {
             let mut findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
             // Among interrupted loops, the search for a shorter failure could use up the runs.
             if findings.questions.is_empty() || (loops != Loops::Whole && findings.stop.is_some()) {
-                findings.waits.drain(..).for_each(|(order, who)| add_wait(&mut self.waits, order, who));
+                for (order, who) in findings.waits.drain(..) {
+                    add_wait(&mut self.waits, order, who);
+                }
                 return Ok(findings);
             }
             if findings.questions.len() > *runs_left {
@@ -300,9 +302,11 @@ impl<'a> Judge<'a> {
 
 async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>, found_by: FoundBy) -> Failure {
     let mut waiting = Vec::new();
-    for copy in copies.iter_mut().filter(|_| wrong == Wrong::Deadlock) {
-        if let Ok(Next::Call(call)) = copy.next().await {
-            waiting.push((copy.who, call));
+    if wrong == Wrong::Deadlock {
+        for copy in &mut copies {
+            if let Ok(Next::Call(call)) = copy.next().await {
+                waiting.push((copy.who, call));
+            }
         }
     }
     let random_names = copies.iter().flat_map(Running::random_names).collect();

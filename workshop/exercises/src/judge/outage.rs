@@ -103,7 +103,9 @@ impl Outage {
                 Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX.into() => {
                     // The program has not chosen this end, so it is not blamed for its locks.
                     if copy.may_overflow() {
-                        self.orders.iter_mut().for_each(|order| order.end(who));
+                        for order in &mut self.orders {
+                            order.end(who);
+                        }
                     }
                     break;
                 }
@@ -112,7 +114,9 @@ impl Outage {
             let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge() {
                 since_loss.clear();
                 self.pauses = self.lost == self.tries_max && copy.pauses_in_real_time();
-                self.orders.iter_mut().zip(LOSSES).for_each(|(order, loss)| order.lose(who, &call, loss));
+                for (order, loss) in self.orders.iter_mut().zip(LOSSES) {
+                    order.lose(who, &call, loss);
+                }
                 Some(Reply::Timeout)
             } else {
                 self.orders.each_mut().map(|order| order.call(who, &call))[0]
@@ -129,15 +133,20 @@ impl Outage {
             copy.answer(reply)?;
         }
         let is_open = !self.is_over && !self.orders[0].seen_by(who).any(|(call, _)| *call == Call::Record);
-        let found = self.find(Order::wrong_at_end).filter(|_| !is_open);
+        let found = if is_open { None } else { self.find(Order::wrong_at_end) };
         Ok(found.or_else(|| self.orders[0].end_with_lock(who)))
     }
 
     /// Decides whether a charge is still in the outage, and counts it.
     fn loses_charge(&mut self) -> bool {
-        self.is_over |= self.lost == self.tries_max;
-        self.lost += usize::from(!self.is_over);
-        !self.is_over
+        if self.lost == self.tries_max {
+            self.is_over = true;
+        }
+        if self.is_over {
+            return false;
+        }
+        self.lost += 1;
+        true
     }
 
     fn find(&self, check: impl Fn(&Order) -> Option<Wrong>) -> Option<(Order, Wrong)> {

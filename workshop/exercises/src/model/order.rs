@@ -126,7 +126,8 @@ impl Order {
 
     /// Notes that a copy has ended, and lets its locks expire.
     pub(crate) fn end(&mut self, who: Who) {
-        if !std::mem::replace(&mut self.copies[who].has_ended, true) {
+        if !self.copies[who].has_ended {
+            self.copies[who].has_ended = true;
             self.locks.end_session(who);
         }
     }
@@ -140,11 +141,12 @@ impl Order {
 
     /// Returns the failure if a copy that ends now still holds a lock.
     pub(crate) fn end_with_lock(&self, who: Who) -> Option<(Self, Wrong)> {
-        self.holds_locks(who).then(|| {
-            let mut order = self.clone();
-            order.end_as_step(who);
-            (order, Wrong::KeptLock { who })
-        })
+        if !self.holds_locks(who) {
+            return None;
+        }
+        let mut order = self.clone();
+        order.end_as_step(who);
+        Some((order, Wrong::KeptLock { who }))
     }
 
     /// Checks what must be true when both copies have ended.

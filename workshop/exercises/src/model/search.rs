@@ -178,7 +178,7 @@ impl Search<'_> {
         }
         for (who, moved) in moves.into_iter().enumerate() {
             let stays_paused = state.order.is_paused(who) && can_move[other(who)];
-            if let Some(moved) = moved.filter(|_| !stays_paused) {
+            if !stays_paused && let Some(moved) = moved {
                 self.add(moved);
             }
             self.add_faults(&state, who);

@@ -108,13 +108,23 @@ impl Shop {
             },
             Call::Holds { ref name } => Reply::Held(locks.holds(who, name)),
             Call::Unlock { ref names } => {
-                names.iter().for_each(|name| locks.release(who, name));
+                for name in names.iter() {
+                    locks.release(who, name);
+                }
                 Reply::Done
             }
             Call::LookUp => Reply::Paid(self.recorded[purchase]),
-            Call::Record => Reply::Created(!std::mem::replace(&mut self.recorded[purchase], true)),
+            Call::Record => {
+                let is_new = !self.recorded[purchase];
+                self.recorded[purchase] = true;
+                Reply::Created(is_new)
+            }
             Call::Charge { ref key } => {
-                if key.as_ref().is_none_or(|key| self.keys.insert(key.clone())) {
+                let is_new = match key {
+                    Some(key) => self.keys.insert(key.clone()),
+                    None => true,
+                };
+                if is_new {
                     self.charges[purchase] += 1;
                 }
                 Reply::Done

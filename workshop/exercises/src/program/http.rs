@@ -84,8 +84,8 @@ async fn sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl I
 
 async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<impl IntoResponse, StatusCode> {
     let line = format!("{} {}", request.method(), request.uri().path());
-    let [slept_ms, paused_ms] =
-        ["slept-ms", "paused-ms"].map(|name| parse(request.headers().get(name)?.to_str().ok()?));
+    let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
+    let paused_ms = request.headers().get("paused-ms").and_then(|value| parse(value.to_str().ok()?));
     let call = read(shared.goal, request).await.map_err(|reason| Problem::BadCall { request: line, reason });
     let (reply_to, reply) = oneshot::channel();
     shared.judge.send(Held { call, slept_ms, paused_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
@@ -135,7 +135,10 @@ async fn read(goal: Goal, request: Request) -> Result<Call, BadCall> {
         }
         _ => return Err(BadCall::Route),
     };
-    given.0.pop().map_or(Ok(call), |(name, _)| Err(BadCall::Unexpected(name)))
+    match given.0.pop() {
+        Some((name, _)) => Err(BadCall::Unexpected(name)),
+        None => Ok(call),
+    }
 }
 
 /// The parameters that have not been taken yet.
@@ -147,7 +150,9 @@ impl Parameters {
         // `curl -d` sends JSON with the content type of a form, so the body decides.
         if body.starts_with(b"{") {
             let object: Map<_, _> = serde_json::from_slice(body).map_err(|_| BadCall::Body)?;
-            object.into_iter().for_each(|(name, value)| given.add_json(&name, value));
+            for (name, value) in object {
+                given.add_json(&name, value);
+            }
         } else if body != b"null" {
             given.0.extend(form_urlencoded::parse(body).into_owned());
         }
@@ -157,7 +162,11 @@ impl Parameters {
     fn add_json(&mut self, name: &str, value: Value) {
         match value {
             Value::Null => {}
-            Value::Array(values) => values.into_iter().for_each(|value| self.add_json(name, value)),
+            Value::Array(values) => {
+                for value in values {
+                    self.add_json(name, value);
+                }
+            }
             Value::String(text) => self.0.push((name.into(), text)),
             value => self.0.push((name.into(), value.to_string())),
         }

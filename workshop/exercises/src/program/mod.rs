@@ -181,7 +181,8 @@ impl Running {
         };
         let has_second_call = !self.server.calls.is_empty();
         self.answered_at = Instant::now();
-        reply_to.send((reply, self.turns.add(call, reply, self.pause))).map_err(|_| Problem::Disconnected)?;
+        let elapsed_ms = self.turns.add(call, reply, self.pause);
+        reply_to.send((reply, elapsed_ms)).map_err(|_| Problem::Disconnected)?;
         if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
     }
 
@@ -246,7 +247,8 @@ impl Running {
         let next = tokio::select! {
             biased;
             Some(Held { call, slept_ms, paused_ms, reply_to }) = self.server.calls.recv() => {
-                (self.reply_to, self.slept_ms) = (Some(reply_to), slept_ms);
+                self.reply_to = Some(reply_to);
+                self.slept_ms = slept_ms;
                 self.has_helper = paused_ms.is_some();
                 self.pause = paused_ms.map_or(self.answered_at.elapsed(), Duration::from_millis);
                 Next::Call(self.at_its_moment(call?))

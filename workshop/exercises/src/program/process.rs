@@ -58,8 +58,9 @@ impl Process {
         }
         self.kill_group();
         self.read_available();
-        match status.filter(|_| !self.floods()) {
+        match status {
             None => Err(Problem::Flood),
+            Some(_) if self.floods() => Err(Problem::Flood),
             Some(status) if status.success() => Ok(()),
             Some(status) => Err(Problem::Crashed(status)),
         }

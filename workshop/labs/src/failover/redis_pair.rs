@@ -97,7 +97,7 @@ impl RedisPair {
     pub(super) async fn holder_for(&self, lock: &str, time: Duration) -> anyhow::Result<Option<String>> {
         let left_ms: i64 = self.primary.call(&["pttl", lock]).await?;
         let holder: Option<String> = self.primary.call(&["get", lock]).await?;
-        Ok(holder.filter(|_| left_ms > time.as_millis() as i64))
+        if left_ms > time.as_millis() as i64 { Ok(holder) } else { Ok(None) }
     }
 
     /// Kills the primary, and gives its role and its address to the replica.
@@ -139,7 +139,8 @@ struct Server {
 impl Server {
     async fn start(setup: &Setup<'_>, name: &str) -> anyhow::Result<Self> {
         let Setup { program, folder, password, tether } = setup;
-        let [config, log] = ["conf", "log"].map(|ending| folder.join(name).with_extension(ending));
+        let config = folder.join(name).with_extension("conf");
+        let log = folder.join(name).with_extension("log");
         // A file, because other users can read a command line. A first copy without a disk would begin after 5 seconds.
         let settings = format!(
             "port 0\nunixsocket {name}\nrequirepass {password}\nmasterauth {password}\n\

@@ -116,8 +116,11 @@ impl fmt::Display for Progress {
             }
         }
         writeln!(out, "at: {}", name(self.at, Lang::En))?;
-        let mut done = WHOLE.iter().filter(|part| self.done.contains(part));
-        done.try_for_each(|part| writeln!(out, "done: {}", name(*part, Lang::En)))
+        let done = WHOLE.iter().filter(|part| self.done.contains(part));
+        for part in done {
+            writeln!(out, "done: {}", name(*part, Lang::En))?;
+        }
+        Ok(())
     }
 }
 
