@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use super::timers::HEARTBEAT;
 use crate::timing::Timing;
 
 // In election timeouts.
@@ -23,6 +22,8 @@ const SENDING_FOR: u32 = 2;
 /// The progress of a member since it has begun to lead.
 pub(super) struct Health {
     timeout: Duration,
+    /// The time between two heartbeats.
+    heartbeat: Duration,
     /// For how long no majority has answered in time.
     unanswered: Duration,
     /// For how long entries have waited, and none was committed.
@@ -51,9 +52,10 @@ pub(super) enum Trouble {
 }
 
 impl Health {
-    pub(super) fn new(timing: Timing) -> Self {
+    pub(super) fn new(timing: Timing, heartbeat: Duration) -> Self {
         Self {
             timeout: timing.election_timeout(),
+            heartbeat,
             unanswered: Duration::ZERO,
             uncommitted: Duration::ZERO,
             in_trouble: Duration::ZERO,
@@ -65,11 +67,12 @@ impl Health {
     pub(super) fn step(&mut self, answered: Option<Duration>, log: Log) {
         self.unanswered = match answered {
             Some(age) if age < self.timeout => age,
-            _ => self.unanswered + HEARTBEAT,
+            _ => self.unanswered + self.heartbeat,
         };
         let is_waiting = log.committed == self.log.committed && log.committed < log.last;
-        self.uncommitted = if is_waiting { self.uncommitted + HEARTBEAT } else { Duration::ZERO };
-        self.in_trouble = if self.trouble().is_some() { self.in_trouble + HEARTBEAT } else { Duration::ZERO };
+        self.uncommitted = if is_waiting { self.uncommitted + self.heartbeat } else { Duration::ZERO };
+        self.in_trouble =
+            if self.trouble().is_some() { self.in_trouble + self.heartbeat } else { Duration::ZERO };
         self.log = log;
     }
 
@@ -103,7 +106,7 @@ mod tests {
 
     /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` silent, `h` in trouble with heartbeats.
     fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, Log)) -> String {
-        let mut health = Health::new(Timing::default());
+        let mut health = Health::new(Timing::default(), Duration::from_millis(100));
         let steps = (0..120).map(|step| {
             let (answered, log) = at(step);
             health.step(answered, log);

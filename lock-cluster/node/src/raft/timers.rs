@@ -27,6 +27,7 @@ pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Followers take turns to ask for votes. A turn lasts this time and one round trip, so the request
 /// of the first reaches the second before that one begins, and they do not split the votes.
 const TURN: Duration = Duration::from_millis(150);
+
 /// The task that runs the timers of one member.
 pub(super) struct Timers<R: ServiceRt> {
     consensus: Consensus<R>,
@@ -40,7 +41,8 @@ pub(super) struct Timers<R: ServiceRt> {
 
 impl<R: ServiceRt> Timers<R> {
     pub(super) fn new(consensus: Consensus<R>) -> Self {
-        Self { health: Health::new(consensus.timing), consensus, seen: None, election_at: R::now() }
+        let health = Health::new(consensus.timing, HEARTBEAT);
+        Self { health, consensus, seen: None, election_at: R::now() }
     }
 
     /// Runs until the library has stopped.
@@ -85,7 +87,7 @@ impl<R: ServiceRt> Timers<R> {
     /// Asks for votes if it is time. Returns the pause until the next step.
     async fn follow(&mut self) -> Result<Duration, Fatal<Cfg<R>>> {
         let Consensus { raft, timing, is_in_trouble, .. } = &self.consensus;
-        self.health = Health::new(*timing);
+        self.health = Health::new(*timing, HEARTBEAT);
         is_in_trouble.store(false, Ordering::Relaxed);
         // `with_raft_state` would log an error if the timers end while it waits.
         let (sender, receiver) = oneshot::channel();
