@@ -86,6 +86,8 @@ impl Node {
         let NodeSetup { mut config, timing, host, is_among_all, snapshot_every } = setup;
         let snapshot_every = snapshot_every.unwrap_or(SNAPSHOT_EVERY);
         let addresses = if is_among_all { Addresses::Configured } else { Addresses::Logged };
+
+        // 1. Check the configuration, and bind both ports.
         config.validate()?;
         let client_port =
             service_kit::server::bind_for_flag(config.client_addr, "--client-addr or --member")?;
@@ -95,6 +97,7 @@ impl Node {
         let client_url = me.client_url();
         let hosts = config.hosts.clone().and(&me.client_addr);
 
+        // 2. Open the data directory: the identity, the log and the snapshots.
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
         let in_dir = || format!("opening the data directory {}", dir.display());
@@ -107,6 +110,8 @@ impl Node {
             Folder::of(dir, identity.clone(), log.files(), snapshots.clone()).with_context(in_dir)?;
         let disk = log.watch.clone();
         let log = LogStore::new(Box::new(log));
+
+        // 3. Refuse to start if this data is known to be an older copy.
         let mark = Mark::in_directory(dir);
         let refusal = mark.refusal(identity.peer_id().disk, log.state()?, snapshots.last());
         if let Some(why) = refusal.with_context(in_dir)? {
@@ -114,6 +119,7 @@ impl Node {
             anyhow::bail!("member {} must not start: {why}.\n{}", me.id, steps_to_rejoin(&me, &mark));
         }
 
+        // 4. Create the state machine, and the network to the other members.
         let replica = Arc::new(Replica::default());
         let clock = Arc::new(ClusterClock::default());
         let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
@@ -130,6 +136,8 @@ impl Node {
         let peers = Arc::new(Peers::new(Some(own)));
         let network = PeerNetwork::new(key.clone(), identity.clone(), peers.clone(), faults.clone(), members)
             .with(book.clone(), timing);
+
+        // 5. Start the consensus, which restores the state from the snapshot and the log.
         let consensus = Consensus::start_with_timing(
             config.id,
             &config.members,
@@ -138,10 +146,11 @@ impl Node {
             network.clone(),
             snapshot_every,
             timing,
-        );
+        )
+        .await?;
         // Only `peers` knows for how long no leader has sent anything.
         let contact = peers.clone();
-        let consensus = consensus.await?.with_addresses(book).with_silence(move || contact.silence());
+        let consensus = consensus.with_addresses(book).with_silence(move || contact.silence());
         // From now on `peers` knows the disks and the addresses that the log records.
         peers.read_log(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
@@ -149,6 +158,7 @@ impl Node {
             identity.join(cluster).with_context(in_dir)?;
         }
 
+        // 6. Start the tasks that serve the peer port, found the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let port = PeerPort {
             key,
@@ -174,6 +184,8 @@ impl Node {
             tokio::spawn(founding.run(closing.clone())),
             tokio::spawn(closing.clone().run_until_cancelled_owned(watching).map(drop)),
         ];
+
+        // 7. Start the lock service, and serve clients.
         let service = LockService::start(consensus.clone(), replica, clock, faults.clone());
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
         let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
