@@ -30,6 +30,7 @@ impl HostedNode {
     ///
     /// # Errors
     /// The member did not start.
+    #[deprecated(since = "0.8.0", note = "use `HostedNode::start_from`, and set `NodeSetup::host`")]
     pub async fn start_in(
         host: &str,
         config: NodeConfig,
@@ -43,6 +44,10 @@ impl HostedNode {
     ///
     /// # Errors
     /// The member did not start.
+    #[deprecated(
+        since = "0.8.0",
+        note = "use `HostedNode::start_from`, and set `NodeSetup::host` and `NodeSetup::is_among_all`"
+    )]
     pub async fn start_among_all(
         host: &str,
         config: NodeConfig,
