@@ -1,6 +1,8 @@
 //! What the lock cluster and the services of the shop have in common: how they respond, call each other, start and stop.
 //! No SQL, no business rules.
 //!
+//! This crate is internal: it is not offered to other programs.
+//!
 //! | module | what it does |
 //! |---|---|
 //! | [`problem`] | every error is RFC 9457 `application/problem+json` |

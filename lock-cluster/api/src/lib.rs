@@ -1,5 +1,7 @@
 //! What clients and members of the lock cluster send to each other.
 //!
+//! This crate is an interface: it is offered to other programs.
+//!
 //! * [`Call`] and [`Done`]: the five calls of a session, and their answers.
 //! * [`Problem`]: why a request was not carried out.
 //! * [`LockList`], [`ClusterStatus`], …: what tools and administrators ask for.

@@ -1,5 +1,7 @@
 //! A client of the lock cluster: it holds named locks, knows their fencing tokens, and notices when they are lost.
 //!
+//! This crate is an interface: it is offered to other programs.
+//!
 //! ```no_run
 //! # async fn example() -> Result<(), lock_client::LockError> {
 //! use std::time::Duration;

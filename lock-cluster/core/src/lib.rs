@@ -1,5 +1,7 @@
 //! The rules of the lock service, as a state machine without clock, randomness and I/O.
 //!
+//! This crate is an interface: it is offered to other programs.
+//!
 //! [`LockState::apply`] takes one [`Command`] and the time at which it happens. It changes the state and
 //! returns a [`Reply`] for the client and the [`Event`]s that the command caused. The same commands in the
 //! same order always lead to the same state. This is all that Raft needs to replicate the locks: every member

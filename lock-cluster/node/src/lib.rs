@@ -1,11 +1,13 @@
 //! A member of the lock cluster: a library to embed in any tokio program, and a program.
 //!
+//! This crate is an interface: it is offered to other programs.
+//!
 //! Each module uses only those after it:
 //!
 //! * `http` reads requests and writes answers.
 //! * [`service`] turns requests into commands, and the replies to commands into answers.
-//! * [`raft`] makes all members apply the same commands in the same order, and keeps them on disk. Only this module uses the
-//!   consensus library.
+//! * [`raft`] makes all members apply the same commands in the same order, and keeps them on disk. It uses the
+//!   consensus library, openraft. Outside of it, only [`runtime`] uses that library, for its async runtime.
 //! * [`replica`] holds the state (`lock-core`) and the requests that wait for a change of it.
 //!
 //! [`Node`] starts all of them: `Node::start(config).await?`, and `node.shutdown().await` at the end. [`HostedNode`] does the

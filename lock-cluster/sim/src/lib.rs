@@ -1,5 +1,7 @@
 //! A simulation of the lock cluster: the real nodes and the real rules of the client, in a world that repeats exactly.
 //!
+//! This crate is internal: it is not offered to other programs.
+//!
 //! The nodes, their disks, the network and the clients run on one thread with a virtual clock. Everything that is random
 //! on real machines (the order of tasks, the delay of a message, what a crash leaves on a disk) comes from one seed. So a
 //! run that found an error can be repeated as often as needed.
