@@ -1,8 +1,7 @@
 //! [`Entry`]: a request that is inside a critical section, and what its write has to check.
 //!
-//! A section gets its entry from `guards.rs`. It reads, calls [`Entry::between_read_and_write`],
-//! writes under [`Entry::rule`], and calls [`Entry::after_write`]. Dropping the entry ends the lock.
-//! `between_read_and_write` is in `experiments.rs`, because only experiments do something there.
+//! A section gets its entry from `guards.rs`. It reads, decides, and writes under [`Entry::rule`]. Dropping
+//! the entry ends the lock. After each step, the section calls its [`Observer`](crate::Observer).
 //!
 //! A lock service takes the lock away from a holder that is paused for too long. So each grant has a
 //! *fencing token*, a number that grows. With it, the database can refuse the old holder's write.

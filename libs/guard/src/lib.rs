@@ -1,6 +1,6 @@
-//! How a critical section is guarded: the strategies of the laboratory.
+//! The strategies that protect a critical section.
 //!
-//! A service writes its section once (read, compare, write). It calls [`Guards::enter`] before and gets an [`Entry`], which
+//! A service writes its section once (read, decide, write). It calls [`Guards::enter`] before and gets an [`Entry`], which
 //! contains the [`WriteRule`]: what the write at the end of the section has to check.
 //!
 //! The table in [`Strategy::properties`](ticketing_types::Strategy::properties) says which lock each
@@ -27,6 +27,7 @@ mod error;
 mod experiments;
 pub mod fence;
 mod guards;
+mod observer;
 mod passing;
 mod queue;
 mod strategy;
@@ -40,6 +41,7 @@ pub use entry::{Entry, WriteRule};
 pub use error::GuardError;
 pub use guards::Guards;
 pub use lock_client::ClientConfig;
+pub use observer::{ObservedSection, ObservedWrite, Observer};
 pub use queue::Mutexes;
 pub use service_kit::{Attempts, pause_after};
 

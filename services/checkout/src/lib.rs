@@ -3,7 +3,7 @@
 //! A buyer sends one request and gets tickets, or a reason why not, and never pays without getting tickets. In between are several
 //! calls to two services, which can be slow or crash, and so can this one. Three ideas make that work:
 //!
-//! 1. **The saga is a pure state machine** ([`domain::saga`]). A purchase is saved before its first step and at its end. After a
+//! 1. **The saga is a pure state machine** ([`domain::saga`]). A purchase is saved before its first step, when it is sold or must be undone, and at its end. After a
 //!    crash its steps are repeated, with the same ids.
 //! 2. **Requests and the recovery worker use the same driver** ([`domain::driver`]). If a request cannot finish its purchase, the
 //!    worker continues it.

@@ -1,6 +1,6 @@
 //! Inventory: events with their stock, holds and tickets.
 //!
-//! This service has the race that the laboratory is about. Two buyers want the last ticket. Both read `available = 1`, both find
+//! This service has the race that the project is about. Two buyers want the last ticket. Both read `available = 1`, both find
 //! that enough, and both write `available = 0` and a hold. The function `section` in `domain/last_ticket_race.rs` contains this
 //! read-then-write. It is the same for every strategy; what differs is the lock around it, and what the write checks.
 //!

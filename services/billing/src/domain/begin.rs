@@ -4,12 +4,21 @@
 //! does not exist", both save it, and both charge the card. The section is the same under every
 //! charge strategy. What differs is the lock around it, and what the write checks:
 //! `libs/guard/src/fence.rs` has the SQL.
+//!
+//! You can skip the lines with `observer`. They measure, and let a demonstration stop or disturb the request.
 
-use guard::{ClientConnection, fence};
+use guard::{ClientConnection, ObservedSection, Observer, fence};
+use ticketing_types::stepping::Step;
 
 use super::error::PaymentError;
 use super::payment::Payment;
 use super::{CRITICAL_SECTION, Payments, Terms};
+
+const SECTION: ObservedSection = ObservedSection {
+    fault_point: CRITICAL_SECTION,
+    has_breakpoints: false,
+    write_statement: fence::write_statement,
+};
 
 /// How the critical section has ended.
 pub(super) enum Begun {
@@ -29,28 +38,33 @@ impl Payments {
         terms: &Terms,
         client: &ClientConnection,
     ) -> Result<Begun, PaymentError> {
-        let id = payment.payment_id.as_str();
+        let id = payment.payment_id.clone();
         let strategy = terms.charge_strategy;
+        let mut observer = Observer::new(SECTION, &self.faults, &terms.context, id.as_str());
 
         // 1. Lock the payment. The lock ends with this function, so a slow card gateway holds no lock.
         let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
+        observer.after_lock(&mut entry).await;
 
         // 2. Read whether the payment exists.
-        let earlier = fence::read(&self.store.db, id, &mut entry).await?;
+        let earlier = fence::read(&self.store.db, id.as_str(), &mut entry).await?;
+        observer.after_read(&mut entry, Step::ReadKey { is_used: earlier.is_some() }).await;
 
-        // 3. Decide. Without a lock, another request can make the same decision at the same moment.
+        // 3. Decide.
         if earlier.is_some() {
             return Ok(Begun::IdInUse);
         }
-        // An experiment can delay or pause the request here, to make that race likely.
-        entry.between_read_and_write(self.faults.at(CRITICAL_SECTION, &terms.context).scope(id)).await?;
+        observer.after_decision(&mut entry).await?;
+
+        // The race is here: without a lock, another request may have saved the payment since step 2.
 
         // 4. Write. If this process was paused and the next holder of the lock has read, `raft`
         //    refuses the write by its token.
         let payment = payment.claimed();
         let write = self.store.insert(entry.rule, &payment).await?;
-        entry.after_write(write == fence::Write::Refused);
+        observer.after_write(&mut entry, &write).await;
+
         match write {
             fence::Write::Saved => Ok(Begun::Saved(payment)),
             fence::Write::Refused => Ok(Begun::WriteRefused),

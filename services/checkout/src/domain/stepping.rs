@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use guard::WriteRule;
 use service_kit::repeat;
 use ticketing_types::stepping::{Step, TIME_MAX};
 use ticketing_types::{CallContext, HoldTtlMs, PurchaseId};
@@ -35,14 +34,5 @@ pub(super) fn be_patient(checkout: &mut Checkout, id: &PurchaseId) -> AbortOnDro
 pub(super) async fn breakpoint_before_charge(context: &CallContext) {
     if let Some(request) = &context.fault.controlled {
         Box::pin(request.wait_at(Step::Unlocked.breakpoint(), Step::Unlocked, || ())).await;
-    }
-}
-
-/// Describes the write of the critical section for a breakpoint.
-pub(super) fn step_of_write(rule: WriteRule, is_saved: bool) -> Step {
-    match rule {
-        _ if is_saved => Step::Written,
-        WriteRule::Fenced(_) => Step::RefusedToken,
-        _ => Step::RefusedChange,
     }
 }

@@ -79,8 +79,17 @@ impl Store {
         self.insert_under(rule, purchase).await
     }
 
-    /// Inserts a new purchase, claimed by this process. `false` if the fence of its key refuses it under `rule`.
+    /// Inserts a new purchase. `false` if the fence of its key refuses it under `rule`.
     pub async fn insert_under(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
+        Ok(self.write_purchase(rule, purchase).await? == fence::Write::Saved)
+    }
+
+    /// The write of the critical section: inserts a new purchase, claimed by this process.
+    pub(crate) async fn write_purchase(
+        &self,
+        rule: WriteRule,
+        purchase: &Purchase,
+    ) -> sqlx::Result<fence::Write> {
         match self.try_insert(rule, purchase).await {
             // After any further error it is still unknown whether there is a purchase.
             Err(unknown) if is_outcome_unknown(&unknown) => {
@@ -90,7 +99,7 @@ impl Store {
         }
     }
 
-    async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
+    async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<fence::Write> {
         let Purchase { id, order, terms, .. } = purchase;
         let at = now();
         let row = NewRow::of("purchase")
@@ -114,10 +123,9 @@ impl Store {
             .set("updated_at", at);
         // If an earlier try has inserted this purchase, either the fence or the primary key refuses it.
         match fence::write(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
-            Ok(fence::Write::Saved) => Ok(true),
-            Ok(fence::Write::Refused) => Ok(self.get(id).await?.is_some()),
-            Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(true),
-            Err(error) => Err(error),
+            Ok(fence::Write::Refused) if self.get(id).await?.is_some() => Ok(fence::Write::Saved),
+            Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(fence::Write::Saved),
+            written => written,
         }
     }
 }

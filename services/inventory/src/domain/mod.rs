@@ -2,24 +2,24 @@
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | [`place`] | places a hold: the critical section of the laboratory |
+//! | [`last_ticket_race`] | places a hold: the critical section, with the race |
 //! | [`request`] | a request for a hold |
 //! | [`retry`] | gives a retry the hold of its first request |
 //! | [`waiting`], [`waiters`] | waits for the lock while seats are free |
 //! | [`read`] | reads the stock of a cart |
 //! | [`cart`] | decides whether a cart can be held, and adds up its price |
 //! | [`holds`] | ends holds: confirm, release, expire |
-//! | [`stepping`] | a request that the presenter runs step by step |
+//! | [`observing`] | shows the steps of that section to the presenter, and counts them |
 //! | [`error`] | why a request failed |
 
 pub(crate) mod cart;
 pub(crate) mod error;
 pub(crate) mod holds;
 pub(crate) mod last_ticket_race;
+mod observing;
 mod read;
 pub(crate) mod request;
 pub(crate) mod retry;
-mod stepping;
 pub(crate) mod waiters;
 pub(crate) mod waiting;
 

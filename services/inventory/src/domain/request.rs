@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use ticketing_types::inventory::{HoldView, PlaceHold};
-use ticketing_types::{CallContext, HoldId, Money, SectionTimings, Strategy};
+use ticketing_types::{CallContext, EventId, HoldId, Money, SectionTimings, Strategy};
 
 #[derive(Debug)]
 pub(crate) struct HoldRequest {
@@ -18,6 +18,11 @@ pub(crate) struct HoldRequest {
 }
 
 impl HoldRequest {
+    /// Returns the event that stands for the whole cart in faults and counts: the one with the lowest id.
+    pub(super) fn first_event(&self) -> &EventId {
+        self.body.items.by_event().into_keys().next().expect("a cart has at least one line")
+    }
+
     /// Returns how long the hold should last, if the request says so.
     pub(super) fn ttl(&self) -> Option<Duration> {
         self.body.ttl_ms.map(|ttl| Duration::from_millis(ttl.get().into()))

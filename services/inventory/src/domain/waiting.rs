@@ -73,7 +73,7 @@ impl Inventory {
         tokio::select! {
             biased;
             entry = self.guards.enter(request.strategy, &names, wait) => entry,
-            // Only during a demonstration, in which a lock can be held for minutes (`stepping.rs`).
+            // Only during a demonstration, in which a lock can be held for minutes (`observing.rs`).
             () = self.must_give_way_to_presenter(&request.context, &names) => Err(GuardError::WaitTimeout),
         }
     }

@@ -1,0 +1,85 @@
+//! What inventory does for those who watch its critical section: the presenter, the metrics and the audit.
+//!
+//! The presenter can run a request step by step. It then stops at a *breakpoint* after each step, and reports
+//! what it has done. It keeps its lock meanwhile, possibly for minutes, so two time limits change.
+
+use std::time::{Duration, Instant};
+
+use guard::{Attempts, ObservedSection, ObservedWrite, Observer, WriteRule};
+use ticketing_types::stepping::Step;
+use ticketing_types::{CallContext, EventId};
+
+use super::cart::CartEvent;
+use super::error::{InventoryError, NotPlaced};
+use super::request::HoldRequest;
+use super::{CRITICAL_SECTION, Inventory};
+use crate::store::{HoldWrite, statement};
+
+const SECTION: ObservedSection =
+    ObservedSection { fault_point: CRITICAL_SECTION, has_breakpoints: true, write_statement: statement };
+
+/// How long a cart with several events waits for its locks while the presenter has breakpoints.
+const WAIT_BESIDE_BREAKPOINTS: Duration = Duration::from_millis(250);
+
+/// How long a request that runs step by step may repeat a refused write.
+const RETRY_STEP_BY_STEP: Duration = Duration::from_secs(3600);
+
+impl Inventory {
+    pub(super) fn observer<'a>(&'a self, request: &'a HoldRequest) -> Observer<'a> {
+        Observer::new(SECTION, &self.faults, &request.context, request.first_event().as_str())
+    }
+
+    /// Returns the error for a holder that had lost its lock, and counts its refused write for the audit.
+    pub(super) async fn refuse_late_write(&self, event_id: &EventId) -> NotPlaced {
+        tracing::warn!(event.id = %event_id, "the write of a holder that had lost its lock was refused");
+        if let Err(error) = self.store.count_refused_token(event_id).await {
+            tracing::error!(%error, event.id = %event_id, "a refused token could not be counted");
+        }
+        InventoryError::StaleToken(event_id.clone()).into()
+    }
+
+    /// Completes when a request must stop waiting for these locks. Without breakpoints, it never does.
+    ///
+    /// A cart with the events A and B waits in the queues of both. If the presenter holds the lock of A,
+    /// that cart would also block all later buyers of B.
+    pub(super) async fn must_give_way_to_presenter(&self, context: &CallContext, lock_names: &[String]) {
+        if lock_names.len() <= 1 || context.is_step_by_step() {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(WAIT_BESIDE_BREAKPOINTS).await;
+            if self.faults.has_breakpoints() {
+                return;
+            }
+        }
+    }
+}
+
+/// Limits the repetitions of a refused write. A presenter can talk for longer than the `deadline`.
+pub(super) fn attempts_until(deadline: Instant, request: &HoldRequest) -> Attempts {
+    if request.context.is_step_by_step() {
+        Attempts::within(RETRY_STEP_BY_STEP)
+    } else {
+        Attempts::within(deadline.saturating_duration_since(Instant::now()))
+    }
+}
+
+/// Describes the read for a breakpoint. The presenter's page shows only the first event of a cart.
+pub(super) fn step_of_read(cart: &[CartEvent<'_>]) -> Step {
+    let stock = &cart[0].stock;
+    Step::ReadStock { available: stock.available, version: stock.version }
+}
+
+impl ObservedWrite for HoldWrite {
+    fn is_refused_by_rule(&self) -> bool {
+        matches!(self, Self::StaleToken(_) | Self::StockChanged)
+    }
+
+    fn step(&self, _rule: WriteRule) -> Step {
+        match self {
+            Self::Written => Step::Written,
+            Self::StaleToken(_) => Step::RefusedToken,
+            Self::IdInUse | Self::StockChanged => Step::RefusedChange,
+        }
+    }
+}
