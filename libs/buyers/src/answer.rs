@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::inventory::Ticket;
-use ticketing_types::{ChargeStrategy, PurchaseId, header};
+use ticketing_types::{ChargeStrategy, ProblemKind, PurchaseId, header};
 
 use crate::Order;
 
@@ -119,7 +119,7 @@ impl Answer {
 
     /// Whether the purchase was refused because no seat is left.
     pub fn is_sold_out(&self) -> bool {
-        self.is_slug("sold-out")
+        self.problem_kind() == Some(ProblemKind::SoldOut)
     }
 
     /// Returns the pause before the same request is sent again, or `None` if a retry would get the same answer.
@@ -128,15 +128,16 @@ impl Answer {
         is_open.then(|| self.retry_after_s.map_or(PAUSE_MIN, Duration::from_secs).clamp(PAUSE_MIN, PAUSE_MAX))
     }
 
-    fn is_slug(&self, slug: &str) -> bool {
-        self.slug.as_deref() == Some(slug)
+    /// Returns the kind of the shop's error. A request without an answer has none.
+    pub fn problem_kind(&self) -> Option<ProblemKind> {
+        ProblemKind::from_slug(self.slug.as_deref()?)
     }
 
     /// Whether the purchase has ended: a retry gets the same answer.
     pub fn is_final(&self) -> bool {
         match self.status {
             Some(201 | 402 | 422) => true,
-            Some(409) => !self.is_slug("purchase-in-progress"),
+            Some(409) => self.problem_kind() != Some(ProblemKind::PurchaseInProgress),
             _ => false,
         }
     }

@@ -16,7 +16,7 @@ use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventName, EventView};
-use ticketing_types::{Capacity, Currency, EventId, Money, PurchaseId};
+use ticketing_types::{Capacity, Currency, EventId, Money, ProblemKind, PurchaseId};
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
@@ -147,8 +147,8 @@ impl Shop {
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
             let detail = answer.detail.clone().unwrap_or_else(|| answer.label());
-            match answer.slug.as_deref() {
-                Some("strategy-unavailable" | "faults-disabled") => {
+            match answer.problem_kind() {
+                Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) => {
                     return Err(ShopError::StrategyUnavailable { detail });
                 }
                 _ if answer.is_final() => return Ok(()),

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use service_kit::Problem;
-use ticketing_types::Strategy;
+use ticketing_types::{ProblemKind, Strategy};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GuardError {
@@ -27,7 +27,11 @@ pub enum GuardError {
 
 impl GuardError {
     /// Every slug (the name of a problem, for programs), for the description of an API.
-    pub const SLUGS: [&'static str; 3] = ["lock-wait-timeout", "lock-unavailable", "strategy-unavailable"];
+    pub const SLUGS: [&'static str; 3] = [
+        ProblemKind::LockWaitTimeout.slug(),
+        ProblemKind::LockUnavailable.slug(),
+        ProblemKind::StrategyUnavailable.slug(),
+    ];
 
     /// The member of a problem which says that no retry succeeds until the settings of the service are changed.
     pub const PERMANENT: &'static str = "permanent";
@@ -38,21 +42,25 @@ impl GuardError {
         let later = Duration::from_secs(60);
         match self {
             Self::WaitTimeout => (
-                "lock-wait-timeout",
+                ProblemKind::LockWaitTimeout.slug(),
                 "other requests held the lock for the whole wait; nothing was done".into(),
                 soon,
             ),
-            Self::LockUnavailable(_) => {
-                ("lock-unavailable", "the lock cluster did not answer; nothing was done".into(), soon)
-            }
+            Self::LockUnavailable(_) => (
+                ProblemKind::LockUnavailable.slug(),
+                "the lock cluster did not answer; nothing was done".into(),
+                soon,
+            ),
             Self::LockRefused => (
-                "lock-unavailable",
+                ProblemKind::LockUnavailable.slug(),
                 "the lock cluster rejected this service's client token; nothing was done".into(),
                 later,
             ),
-            Self::NotConfigured(missing) => ("strategy-unavailable", missing.clone().into(), later),
+            Self::NotConfigured(missing) => {
+                (ProblemKind::StrategyUnavailable.slug(), missing.clone().into(), later)
+            }
             Self::Unavailable { strategy, .. } => (
-                "strategy-unavailable",
+                ProblemKind::StrategyUnavailable.slug(),
                 format!("the server of the strategy {strategy} did not answer as expected; nothing was done")
                     .into(),
                 soon,

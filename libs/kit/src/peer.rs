@@ -45,7 +45,12 @@ pub enum CallError {
     Unreachable { peer: &'static str, reason: String },
     /// Done or not done: send the same request again to find out.
     #[error("the outcome at {peer} is unknown: {reason}")]
-    Unknown { peer: &'static str, reason: String },
+    Unknown {
+        peer: &'static str,
+        reason: String,
+        /// The error that the other service has sent, if any.
+        answer: Option<Problem>,
+    },
 }
 
 impl CallError {
@@ -262,7 +267,9 @@ impl Call<'_> {
             match instance.send(http, &request, self.timeout).await {
                 Ok(response) => return classify(peer, &response),
                 Err(NoResponse::NotSent(why)) => refused = why,
-                Err(error) => return Err(CallError::Unknown { peer, reason: error.to_string() }),
+                Err(error) => {
+                    return Err(CallError::Unknown { peer, reason: error.to_string(), answer: None });
+                }
             }
         }
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
@@ -299,22 +306,26 @@ fn classify<T: DeserializeOwned>(
         let text: &[u8] = if body.is_empty() { b"null" } else { body };
         // A body that cannot be read leaves open what exactly was done.
         return serde_json::from_slice(text).map(|body| Answer { status, body }).map_err(|error| {
-            CallError::Unknown { peer, reason: format!("{status} with an unreadable body: {error}") }
+            CallError::Unknown {
+                peer,
+                reason: format!("{status} with an unreadable body: {error}"),
+                answer: None,
+            }
         });
     }
     let problem = Problem::decode(status, headers, body);
     let may_retry = headers.contains_key(RETRY_AFTER);
     Err(match status {
         _ if problem.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown") => {
-            CallError::Unknown { peer, reason: problem.to_string() }
+            CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) }
         }
         StatusCode::SERVICE_UNAVAILABLE if problem.slug.ends_with("-unknown") => {
-            CallError::Unknown { peer, reason: problem.to_string() }
+            CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) }
         }
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS if may_retry => {
             CallError::Busy { peer, problem }
         }
         _ if status.is_client_error() => CallError::Refused { peer, problem },
-        _ => CallError::Unknown { peer, reason: problem.to_string() },
+        _ => CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) },
     })
 }

@@ -148,6 +148,12 @@ impl Problem {
         serde_json::from_value(self.0.extensions.get(name)?.clone()).ok()
     }
 
+    /// Whether the response has named no kind, as the error page of a proxy does. RFC 9457 has the type
+    /// `about:blank` for that.
+    pub fn has_no_kind(&self) -> bool {
+        matches!(self.slug.as_ref(), "unspecified" | "about:blank")
+    }
+
     /// Reads an error response. If it is not a problem, the result has the slug `unspecified`.
     pub fn decode(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Self {
         let is_problem =

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use crate::billing::Card;
 use crate::inventory::Ticket;
-use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, PurchaseId, Strategy};
+use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, ProblemKind, PurchaseId, Strategy};
 
 /// `POST /v1/purchases`, with an `Idempotency-Key` header.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -125,6 +125,13 @@ pub struct PurchaseRecord {
     #[serde(default)]
     #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub details: Option<PurchaseDetails>,
+}
+
+impl PurchaseRecord {
+    /// Returns `reason` as a kind, if it is one that this release knows.
+    pub fn problem_kind(&self) -> Option<ProblemKind> {
+        ProblemKind::from_slug(self.reason.as_deref()?)
+    }
 }
 
 /// What the audit compares with the hold, the payment and the ledger of a purchase.

@@ -6,13 +6,13 @@
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use service_kit::extract::parse_header;
 pub use service_kit::traces::new_traceparent;
 use service_kit::traces::trace_id;
 use service_kit::{Problem, RequestFault};
 
-use crate::{ChargeStrategy, PaymentKey, Strategy, header};
+use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, header};
 
 /// The points that a `Fault` header can name. The first service checks it, because a later one may never be called.
 pub const FAULT_POINTS: &[&str] = &[
@@ -115,7 +115,7 @@ pub fn parse_charge_strategy(text: &str) -> Result<ChargeStrategy, Problem> {
 }
 
 fn unknown(kind: &str, text: &str) -> Problem {
-    Problem::new(StatusCode::BAD_REQUEST, "unknown-strategy").detail(format!("there is no {kind} {text:?}"))
+    ProblemKind::UnknownStrategy.problem().detail(format!("there is no {kind} {text:?}"))
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for CallContext {

@@ -5,14 +5,14 @@
 
 use axum::{
     extract::FromRequestParts,
-    http::{HeaderMap, StatusCode, request::Parts},
+    http::{HeaderMap, request::Parts},
 };
 
 use service_kit::Problem;
 use sha2::{Digest as _, Sha256};
 
-use crate::Buyer;
 use crate::header::IDEMPOTENCY_KEY;
+use crate::{Buyer, ProblemKind};
 
 /// Longest key, in characters.
 pub const KEY_LEN_MAX: usize = 255;
@@ -54,7 +54,7 @@ impl IdempotencyKey {
     fn from_headers(headers: &HeaderMap) -> Result<Self, Problem> {
         let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
         let Some(value) = values.next() else {
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "idempotency-key-missing")
+            return Err(ProblemKind::IdempotencyKeyMissing.problem()
                 .title("Idempotency-Key is missing")
                 .detail("Send an Idempotency-Key header that is new for each purchase and the same for each retry of it."));
         };
@@ -75,7 +75,8 @@ pub fn lock_name(buyer: &Buyer, key: &str) -> String {
 }
 
 fn invalid(why: &str) -> Problem {
-    Problem::new(StatusCode::BAD_REQUEST, "idempotency-key-invalid")
+    ProblemKind::IdempotencyKeyInvalid
+        .problem()
         .title("Idempotency-Key is not usable")
         .detail(format!("A key is 1 to 255 visible ASCII characters, quoted or bare, sent once; {why}."))
 }

@@ -13,6 +13,7 @@
 //! | [`strategy`] | strategies, payment keys, test cards |
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
 //! | [`inventory`], [`billing`], [`gateway`], [`checkout`] | requests and answers of the services |
+//! | [`ProblemKind`] | the kinds of errors that the services answer |
 //! | [`audit`] | the report of the audit |
 //! | [`counts`] | what the services count for the metrics |
 //! | [`default`] | the defaults of the flags that several services have |
@@ -34,6 +35,7 @@ pub mod idempotency;
 pub mod inventory;
 pub mod money;
 mod plural;
+mod problem_kind;
 pub mod stepping;
 pub mod strategy;
 mod text_column;
@@ -45,6 +47,7 @@ pub use id::{Buyer, EventId, HoldId, PaymentId, PurchaseId, RefundId, TicketId};
 pub use idempotency::IdempotencyKey;
 pub use money::{Currency, Money};
 pub use plural::plural;
+pub use problem_kind::ProblemKind;
 pub use service_kit::{Effect, FaultSpec};
 pub use strategy::{ChargeStrategy, PaymentKey, Strategy};
 

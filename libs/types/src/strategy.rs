@@ -1,4 +1,4 @@
-//! The three switches of the laboratory: what protects the seats, what protects the money, and how payment keys are made.
+//! The three choices of a purchase: what protects the seats, what protects the money, and how payment keys are made.
 //!
 //! [`Strategy::properties`] is the table that shows how the strategies differ.
 

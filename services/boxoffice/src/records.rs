@@ -12,7 +12,7 @@ use ticketing_types::billing::{BillingRecords, PaymentIds};
 use ticketing_types::checkout::CheckoutRecords;
 use ticketing_types::gateway::{Ledger, LedgerLookup};
 use ticketing_types::inventory::InventoryRecords;
-use ticketing_types::{EventId, PaymentId};
+use ticketing_types::{EventId, PaymentId, ProblemKind};
 use tokio::time::Instant;
 
 use crate::domain::audit::{Records, ShopAudit, judge};
@@ -83,7 +83,9 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
     );
     let inventory = match inventory {
         // A 404 of a proxy says nothing about the event.
-        Err(CallError::Refused { problem, .. }) if problem.slug == "event-not-found" => {
+        Err(CallError::Refused { problem, .. })
+            if ProblemKind::of(&problem) == Some(ProblemKind::EventNotFound) =>
+        {
             // A purchase gets its price when inventory holds its seats. Then the event has existed.
             return match stored().any(|purchase| purchase.amount_minor.is_some()) {
                 true => Ok(Records { checkout, is_event_missing: true, ..Records::default() }),

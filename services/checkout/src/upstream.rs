@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use service_kit::peer::Call;
-use service_kit::{CallError, Peer};
+use service_kit::{CallError, Peer, Problem};
 use ticketing_types::billing::{
-    AuthorizePayment, GATEWAY_HAS_REFUSED, PaymentIds, PaymentView, RefundPayment, RefundView,
+    AuthorizePayment, GATEWAY_REFUSED_FIELD, PaymentIds, PaymentView, RefundPayment, RefundView,
 };
 use ticketing_types::inventory::{ConfirmedHold, HoldView, PlaceHold};
-use ticketing_types::{CallContext, ChargeStrategy, PaymentId, PurchaseId};
+use ticketing_types::{CallContext, ChargeStrategy, PaymentId, ProblemKind, PurchaseId};
 
 type Answer<T> = Result<T, CallError>;
 
@@ -32,19 +32,31 @@ pub(crate) enum Refusal {
 
 impl Refusal {
     pub(crate) fn of(error: &CallError) -> Option<Self> {
-        if matches!(error, CallError::Unknown { reason, .. } if reason.contains(GATEWAY_HAS_REFUSED)) {
-            return Some(Self::ByGateway);
+        match error {
+            CallError::Refused { problem, .. } => Some(Self::of_problem(problem)),
+            CallError::Unknown { answer: Some(problem), .. }
+                if problem.member(GATEWAY_REFUSED_FIELD) == Some(true) =>
+            {
+                Some(Self::ByGateway)
+            }
+            CallError::Unknown { .. } | CallError::Busy { .. } | CallError::Unreachable { .. } => None,
         }
-        matches!(error, CallError::Refused { .. }).then(|| match error.slug() {
-            "stale-fencing-token" => Self::LockLost,
-            "hold-expired" | "hold-closed" | "hold-not-found" => Self::HoldEnded,
-            "hold-confirmed" => Self::HoldConfirmed,
-            "payment-voided" => Self::PaymentVoided,
-            "not-found" | "method-not-allowed" | "unknown-host" | "unspecified" | "about:blank" => {
+    }
+
+    fn of_problem(problem: &Problem) -> Self {
+        match ProblemKind::of(problem) {
+            Some(ProblemKind::StaleFencingToken) => Self::LockLost,
+            Some(ProblemKind::HoldExpired | ProblemKind::HoldClosed | ProblemKind::HoldNotFound) => {
+                Self::HoldEnded
+            }
+            Some(ProblemKind::HoldConfirmed) => Self::HoldConfirmed,
+            Some(ProblemKind::PaymentVoided) => Self::PaymentVoided,
+            Some(ProblemKind::NotFound | ProblemKind::MethodNotAllowed | ProblemKind::UnknownHost) => {
                 Self::Misrouted
             }
+            None if problem.has_no_kind() => Self::Misrouted,
             _ => Self::Other,
-        })
+        }
     }
 }
 
@@ -114,5 +126,26 @@ impl Upstream<'_> {
 
     async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> Answer<T> {
         Ok(call.context(self.context).send().await?.body)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ticketing_types::billing::GATEWAY_HAS_REFUSED;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_of_the_card_gateway_is_known_by_its_field_and_not_by_its_words() {
+        let refusal_of = |problem: Problem| {
+            Refusal::of(&CallError::Unknown {
+                peer: "billing",
+                reason: problem.to_string(),
+                answer: Some(problem),
+            })
+        };
+        let unknown = ProblemKind::PaymentUnknown.problem();
+        assert_eq!(refusal_of(unknown.clone().with("gateway_refused", true)), Some(Refusal::ByGateway));
+        assert_eq!(refusal_of(unknown.detail(GATEWAY_HAS_REFUSED)), None);
     }
 }

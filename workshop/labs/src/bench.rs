@@ -223,11 +223,14 @@ impl Bench {
 
     /// What a buyer got.
     pub(crate) fn outcome(&self, answer: &Answer) -> String {
-        match answer.slug.as_deref() {
-            _ if answer.is_completed() => self.say(words::TICKET),
-            _ if answer.is_silent() => self.say(words::NO_ANSWER),
-            Some("sold-out") => self.say(words::SOLD_OUT),
-            _ => answer.label(),
+        if answer.is_completed() {
+            self.say(words::TICKET)
+        } else if answer.is_silent() {
+            self.say(words::NO_ANSWER)
+        } else if answer.is_sold_out() {
+            self.say(words::SOLD_OUT)
+        } else {
+            answer.label()
         }
     }
 

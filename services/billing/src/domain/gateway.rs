@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service_kit::{Attempts, CallError};
 use ticketing_types::gateway::LedgerEntry;
-use ticketing_types::{CallContext, PaymentId};
+use ticketing_types::{CallContext, PaymentId, ProblemKind};
 
 use super::error::PaymentError;
 use super::{Payments, claim};
@@ -53,13 +53,13 @@ pub(super) enum Failure {
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         let CallError::Refused { problem, .. } = error else { return Self::Unknown };
-        match problem.slug.as_ref() {
-            "card-declined" => Self::Declined,
-            "key-reused" => Self::KeyReused,
-            "reference-closed" => Self::ReferenceClosed,
-            "authorization-voided" => Self::AuthorizationVoided,
-            "already-captured" => Self::AlreadyCaptured,
-            "over-refund" => Self::OverRefund,
+        match ProblemKind::of(&problem) {
+            Some(ProblemKind::CardDeclined) => Self::Declined,
+            Some(ProblemKind::KeyReused) => Self::KeyReused,
+            Some(ProblemKind::ReferenceClosed) => Self::ReferenceClosed,
+            Some(ProblemKind::AuthorizationVoided) => Self::AuthorizationVoided,
+            Some(ProblemKind::AlreadyCaptured) => Self::AlreadyCaptured,
+            Some(ProblemKind::OverRefund) => Self::OverRefund,
             _ => Self::Refused(problem.to_string()),
         }
     }

@@ -4,41 +4,43 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use service_kit::Problem;
+use ticketing_types::ProblemKind;
+use ticketing_types::billing::GATEWAY_REFUSED_FIELD;
 
 use crate::domain::error::PaymentError;
 
 impl From<PaymentError> for Problem {
     fn from(error: PaymentError) -> Self {
         let detail = error.to_string();
-        let (status, slug) = match error {
-            PaymentError::NotFound => (StatusCode::NOT_FOUND, "payment-not-found"),
-            PaymentError::Mismatch => (StatusCode::UNPROCESSABLE_ENTITY, "payment-mismatch"),
-            PaymentError::Declined => (StatusCode::PAYMENT_REQUIRED, "payment-declined"),
-            PaymentError::Voided => (StatusCode::CONFLICT, "payment-voided"),
-            PaymentError::Captured => (StatusCode::CONFLICT, "payment-captured"),
-            PaymentError::NotAuthorized => (StatusCode::CONFLICT, "payment-not-authorized"),
-            PaymentError::RefundMismatch => (StatusCode::UNPROCESSABLE_ENTITY, "refund-mismatch"),
-            PaymentError::CurrencyMismatch => (StatusCode::UNPROCESSABLE_ENTITY, "currency-mismatch"),
+        let is_gateway_refusal = matches!(error, PaymentError::GatewayRefused(_));
+        let kind = match error {
+            PaymentError::NotFound => ProblemKind::PaymentNotFound,
+            PaymentError::Mismatch => ProblemKind::PaymentMismatch,
+            PaymentError::Declined => ProblemKind::PaymentDeclined,
+            PaymentError::Voided => ProblemKind::PaymentVoided,
+            PaymentError::Captured => ProblemKind::PaymentCaptured,
+            PaymentError::NotAuthorized => ProblemKind::PaymentNotAuthorized,
+            PaymentError::RefundMismatch => ProblemKind::RefundMismatch,
+            PaymentError::CurrencyMismatch => ProblemKind::CurrencyMismatch,
             PaymentError::OverRefund { refundable_minor } => {
-                let problem = Self::new(StatusCode::UNPROCESSABLE_ENTITY, "over-refund");
+                let problem = ProblemKind::OverRefund.problem();
                 return problem.detail(detail).with("refundable", refundable_minor);
             }
-            PaymentError::InProgress => (StatusCode::SERVICE_UNAVAILABLE, "payment-in-progress"),
+            PaymentError::InProgress => ProblemKind::PaymentInProgress,
             // A refusal is not final either, because the worker repeats the call.
-            PaymentError::Unknown | PaymentError::GatewayRefused(_) => {
-                (StatusCode::SERVICE_UNAVAILABLE, "payment-unknown")
-            }
+            PaymentError::Unknown | PaymentError::GatewayRefused(_) => ProblemKind::PaymentUnknown,
             PaymentError::Guard(error) => return error.into(),
             PaymentError::Database(error) => return service_db::problem_after_effect(&error),
             PaymentError::NothingDone(error) => return service_db::problem(&error),
             PaymentError::Injected(problem) => return problem,
         };
-        let problem = Self::new(status, slug).detail(detail);
-        match status {
-            StatusCode::SERVICE_UNAVAILABLE => {
-                problem.retry_after(Duration::from_secs(1)).with("outcome", "unknown")
-            }
-            _ => problem,
+        let mut problem = kind.problem().detail(detail);
+        if kind.status() == StatusCode::SERVICE_UNAVAILABLE {
+            problem = problem.retry_after(Duration::from_secs(1)).with("outcome", "unknown");
         }
+        if is_gateway_refusal {
+            problem = problem.with(GATEWAY_REFUSED_FIELD, true);
+        }
+        problem
     }
 }

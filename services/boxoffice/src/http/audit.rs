@@ -6,9 +6,9 @@ use axum::Json;
 use axum::extract::State;
 use serde::Deserialize;
 use service_kit::{ApiPath, ApiQuery, Problem};
-use ticketing_types::EventId;
 use ticketing_types::audit::{AuditReport, ShopReport, Verdict};
 use ticketing_types::id::shorten_uuids;
+use ticketing_types::{EventId, ProblemKind};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
@@ -91,7 +91,9 @@ pub(super) async fn statements(
 ) -> Result<Json<Statements>, Problem> {
     let _turn = turn(&state).await?;
     Statements::of(&records::read(&state.services, &event_id).await?).map(Json).ok_or_else(|| {
-        Problem::busy("instances-unavailable", Duration::from_secs(1))
+        ProblemKind::InstancesUnavailable
+            .problem()
+            .retry_after(Duration::from_secs(1))
             .detail("the records of a service could not be read")
     })
 }
@@ -139,6 +141,9 @@ async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
 async fn turn(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
     let turn = tokio::time::timeout(TURN_WITHIN, state.audits.acquire()).await;
     turn.ok().and_then(Result::ok).ok_or_else(|| {
-        Problem::busy("too-many-audits", Duration::from_secs(5)).detail("other audits are running")
+        ProblemKind::TooManyAudits
+            .problem()
+            .retry_after(Duration::from_secs(5))
+            .detail("other audits are running")
     })
 }

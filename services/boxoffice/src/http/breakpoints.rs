@@ -9,6 +9,7 @@ use axum::extract::{Request, State};
 use futures::future::join_all;
 use service_kit::breakpoints::Orders;
 use service_kit::{ApiPath, Problem};
+use ticketing_types::ProblemKind;
 use ticketing_types::stepping::Step;
 
 use crate::state::AppState;
@@ -55,7 +56,10 @@ pub(super) async fn order(
     }
     if steps.is_empty() {
         let detail = format!("no instance of {} has responded; repeat the request", service.name);
-        return Err(Problem::busy("instances-unavailable", Duration::from_secs(1)).detail(detail));
+        return Err(ProblemKind::InstancesUnavailable
+            .problem()
+            .retry_after(Duration::from_secs(1))
+            .detail(detail));
     }
     Ok(Json(steps.into_iter().flatten().next()))
 }

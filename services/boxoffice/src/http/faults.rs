@@ -6,12 +6,12 @@ use std::time::Duration;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::response::Response;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use service_kit::faults::Rule;
 use service_kit::{ApiPath, ApiQuery, Outgoing, Problem};
+use ticketing_types::ProblemKind;
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
@@ -147,7 +147,8 @@ async fn send_to_all(
     let Some(upstream) = state.upstream_of_fault(&point) else {
         let known: Vec<_> =
             state.services.iter().map(|service| service.name).chain(["raft", "lock"]).collect();
-        return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-fault-point")
+        return Err(ProblemKind::UnknownFaultPoint
+            .problem()
             .detail(format!(
                 "{point:?} does not begin with the name of a service; a point is <service>.<place>"
             ))
@@ -181,7 +182,9 @@ async fn send_to_all(
     }
     match done {
         Some(response) if unreachable.is_empty() => Ok(response.map(Body::from)),
-        _ => Err(Problem::busy("instances-unavailable", Duration::from_secs(1))
+        _ => Err(ProblemKind::InstancesUnavailable
+            .problem()
+            .retry_after(Duration::from_secs(1))
             .detail(format!(
                 "{} did not respond; repeat the request",
                 if instances.is_empty() { upstream.name.to_owned() } else { unreachable.join(", ") }

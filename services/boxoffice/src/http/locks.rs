@@ -12,6 +12,7 @@ use lock_api::{ClusterStatus, Lock, LockList};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use service_kit::{ApiQuery, Problem};
+use ticketing_types::ProblemKind;
 use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
@@ -131,6 +132,8 @@ async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result
             Err(error) => error.to_string(),
         });
     }
-    Err(Problem::busy("lock-cluster-unavailable", Duration::from_secs(1))
+    Err(ProblemKind::LockClusterUnavailable
+        .problem()
+        .retry_after(Duration::from_secs(1))
         .detail(format!("no member of the lock cluster could answer ({})", causes.join("; "))))
 }

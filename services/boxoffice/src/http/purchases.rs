@@ -11,7 +11,7 @@ use axum::response::Response;
 use service_kit::{Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
-use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::{Cart, ChargeStrategy, IdempotencyKey, PaymentKey, ProblemKind, PurchaseId, Strategy};
 
 use super::ignored::{Ignored, Parsed};
 use crate::stage::{Stage, room_strategies};
@@ -141,7 +141,7 @@ async fn show_sale(
 ) -> Result<Response, Problem> {
     let (parts, body) = response.into_parts();
     let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
-        Problem::busy("outcome-unknown", Duration::from_secs(1)).detail(format!(
+        ProblemKind::OutcomeUnknown.problem().retry_after(Duration::from_secs(1)).detail(format!(
             "the response of checkout was lost ({error}); send the request again with the same key"
         ))
     })?;

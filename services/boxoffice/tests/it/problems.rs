@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use lock_api::Reason;
+use ticketing_types::ProblemKind;
 
 use crate::stub::{Door, config};
 
@@ -17,8 +18,8 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
     // The error for an unknown variant lists all variants.
     let variants = serde_json::from_value::<Reason>("?".into()).expect_err("no reason").to_string();
     names.extend(variants.split('`').filter(|text| is_name(text)).map(str::to_owned));
-    names.extend(["checkout", "inventory", "billing", "gateway"].map(|peer| format!("{peer}-unavailable")));
-    for one_of_each_form in ["event-exists", "database-busy", "busy", "lock-unavailable", "names-differ"] {
+    names.extend(ProblemKind::ALL.iter().map(|kind| kind.slug().to_owned()));
+    for one_of_each_form in ["event-exists", "body-too-large", "overloaded", "names-differ"] {
         assert!(names.contains(one_of_each_form), "the search has missed {one_of_each_form}");
     }
 
@@ -34,6 +35,16 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
     assert_eq!(door.get("/problems/name").await.status(), 404, "the head of a table is no error");
 }
 
+#[tokio::test]
+async fn each_kind_has_its_own_slug_and_the_status_that_its_explanation_names() {
+    let door = Door::open(config()).await;
+    for &kind in ProblemKind::ALL {
+        assert_eq!(ProblemKind::of(&kind.problem()), Some(kind));
+        let text = door.get(&format!("/problems/{}", kind.slug())).await.text().await.expect("text");
+        assert!(text.contains(&format!("(HTTP {})", kind.status().as_u16())), "{kind:?}: {text}");
+    }
+}
+
 /// Adds the names of the errors that the code in this file or folder creates, outside of tests.
 fn add_names_in(path: &Path, names: &mut BTreeSet<String>) {
     if path.is_dir() && !path.ends_with("tests") {
@@ -46,7 +57,6 @@ fn add_names_in(path: &Path, names: &mut BTreeSet<String>) {
         for (before, text) in pieces.iter().zip(&pieces[1..]).filter(|(_, text)| is_name(text)) {
             let without_status = before.trim_end_matches(|c| matches!(c, 'A'..='Z' | '_' | ','));
             if ["StatusCode::", "busy(", "Rejection::new("].iter().any(|call| without_status.ends_with(call))
-                || (path.ends_with("guard/src/error.rs") && before.ends_with('(') && text.contains('-'))
             {
                 names.insert((*text).to_owned());
             }

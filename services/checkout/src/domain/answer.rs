@@ -6,11 +6,24 @@
 
 use axum::http::StatusCode;
 use service_kit::Problem;
-use ticketing_types::PurchaseId;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
+use ticketing_types::{ProblemKind, PurchaseId};
 
 use super::purchase::Purchase;
 use super::saga::Rejection;
+
+/// The refusals that reach the buyer under their own name. Any other one becomes `purchase-refused`.
+const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
+    ProblemKind::PaymentDeclined,
+    ProblemKind::SoldOut,
+    ProblemKind::HoldExpired,
+    ProblemKind::PurchaseCancelled,
+    ProblemKind::LimitReached,
+    ProblemKind::UnknownEvent,
+    ProblemKind::MixedCurrencies,
+    // The price does not fit 63 bits.
+    ProblemKind::InvalidRequest,
+];
 
 /// Returns the status and the body for a purchase that is not pending.
 pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
@@ -23,9 +36,10 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
         }
         PurchaseStatus::Rejected => problem_of(purchase.saga.rejection()?),
         // It usually keeps the answer of its sale. But versions before 0.6 could lose that.
-        PurchaseStatus::Cancelled => {
-            problem_of(&Rejection::new("purchase-cancelled", "the purchase was cancelled; no money is kept"))
-        }
+        PurchaseStatus::Cancelled => problem_of(&Rejection::of_kind(
+            ProblemKind::PurchaseCancelled,
+            "the purchase was cancelled; no money is kept",
+        )),
     };
     // A retry gets the same bytes, perhaps after the cause has gone. So the note must be true then, too.
     let note = format!(
@@ -39,20 +53,15 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
 
 /// Returns the buyer's error for a refusal of inventory or billing.
 pub(crate) fn problem_of(why: &Rejection) -> Problem {
-    let (status, slug) = match why.slug.as_str() {
-        "payment-declined" => (StatusCode::PAYMENT_REQUIRED, "payment-declined"),
-        "sold-out" => (StatusCode::CONFLICT, "sold-out"),
-        "hold-expired" => (StatusCode::CONFLICT, "hold-expired"),
-        "purchase-cancelled" => (StatusCode::CONFLICT, "purchase-cancelled"),
-        "limit-reached" => (StatusCode::UNPROCESSABLE_ENTITY, "limit-reached"),
-        "unknown-event" => (StatusCode::UNPROCESSABLE_ENTITY, "unknown-event"),
-        "mixed-currencies" => (StatusCode::UNPROCESSABLE_ENTITY, "mixed-currencies"),
-        // The price does not fit 63 bits.
-        "invalid-request" => (StatusCode::BAD_REQUEST, "invalid-request"),
-        _ => (StatusCode::UNPROCESSABLE_ENTITY, "purchase-refused"),
+    let kind = match why.kind() {
+        Some(kind) if SHOWN_TO_BUYERS.contains(&kind) => kind,
+        _ => ProblemKind::PurchaseRefused,
     };
-    let problem = Problem::new(status, slug).detail(&why.detail);
-    why.members.iter().fold(problem, |problem, (name, value)| problem.with(name, value))
+    let mut problem = kind.problem().detail(&why.detail);
+    for (name, value) in &why.members {
+        problem = problem.with(name, value);
+    }
+    problem
 }
 
 /// Returns the address at which the buyer finds a purchase.

@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use guard::{ClientConnection, fence};
 use service_db::is_outcome_unknown;
 use ticketing_types::checkout::PurchaseView;
-use ticketing_types::{Buyer, CallContext, PurchaseId};
+use ticketing_types::{Buyer, CallContext, ProblemKind, PurchaseId};
 use tokio::time::{timeout, timeout_at};
 
 use super::begin::Begun;
@@ -51,7 +51,7 @@ impl Checkout {
 
         // The server limits only open requests. Purchases outlive them, so they need their own limit.
         if self.tasks.count() >= PURCHASES_MAX {
-            let why = Rejection::new("overloaded", "too many purchases are in progress");
+            let why = Rejection::of_kind(ProblemKind::Overloaded, "too many purchases are in progress");
             return Err(CheckoutError::Busy(why));
         }
         let id = purchase.id.clone();
@@ -131,7 +131,10 @@ impl Checkout {
                 (None, None) => {}
             }
         }
-        Err(CheckoutError::Busy(Rejection::new("busy", "too many requests use this key; nothing was done")))
+        Err(CheckoutError::Busy(Rejection::of_kind(
+            ProblemKind::Busy,
+            "too many requests use this key; nothing was done",
+        )))
     }
 
     /// Removes what a failed begin has left.

@@ -171,7 +171,7 @@ impl Purchase {
             tickets: self.saga.tickets().iter().map(ticket).collect(),
             amount: self.saga.amount(),
             reason: self.saga.reason().map(str::to_owned),
-            detail: self.saga.obstacle.clone(),
+            detail: self.saga.obstacle().map(str::to_owned),
             charge_strategy: Some(self.terms.charge_strategy),
             timings: self.timings,
         }

@@ -50,7 +50,7 @@ mod world;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use ticketing_types::checkout::{NEEDS_DECISION, PurchaseStatus};
-use ticketing_types::{Money, inventory::Ticket};
+use ticketing_types::{Money, ProblemKind, inventory::Ticket};
 
 /// How far a purchase has come. Stored as JSON in the purchase's row.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ pub struct Saga {
     must_void: bool,
     /// Why a service refuses the next step, which must succeed. Retries continue, but a person must act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) obstacle: Option<String>,
+    obstacle: Option<String>,
 }
 
 /// The step that comes next, or the end.
@@ -132,6 +132,15 @@ impl Rejection {
     pub fn new(slug: &str, detail: &str) -> Self {
         Self { slug: slug.to_owned(), detail: detail.to_owned(), members: Map::new() }
     }
+
+    pub(crate) fn of_kind(kind: ProblemKind, detail: &str) -> Self {
+        Self::new(kind.slug(), detail)
+    }
+
+    /// Returns `None` for a slug that only another release knows.
+    pub(crate) fn kind(&self) -> Option<ProblemKind> {
+        ProblemKind::from_slug(&self.slug)
+    }
 }
 
 impl Saga {
@@ -176,7 +185,9 @@ impl Saga {
 
     /// Takes the outcome of the step that [`Saga::state`] names.
     pub fn record(&mut self, outcome: Outcome) {
-        self.obstacle.take_if(|_| matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_)));
+        if matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_)) {
+            self.obstacle = None;
+        }
         match outcome {
             Outcome::Done { amount, tickets } => {
                 self.amount = self.amount.or(amount);
@@ -189,6 +200,15 @@ impl Saga {
             Outcome::Busy(_) => {}
             Outcome::Unknown => self.may_have_unseen_effects = true,
         }
+    }
+
+    /// Notes why the next step cannot succeed until a person acts. The note ends when that step is decided.
+    pub(super) fn record_obstacle(&mut self, why: String) {
+        self.obstacle = Some(why);
+    }
+
+    pub(super) fn obstacle(&self) -> Option<&str> {
+        self.obstacle.as_deref()
     }
 
     fn state_after_success(&self) -> State {
@@ -215,7 +235,10 @@ impl Saga {
             }
             // The hold is confirmed, so the sale stands (rule 2). For example, the buyer has cancelled
             // while an earlier driver was confirming. Confirming again returns the tickets and their price.
-            State::ReleasingHold => (self.state, self.why) = (State::ConfirmingHold, None),
+            State::ReleasingHold => {
+                self.state = State::ConfirmingHold;
+                self.why = None;
+            }
             State::Capturing => self.change_course(State::RevokingTickets, why),
             // Voiding, refunding and revoking must succeed in the end, so the step is repeated.
             _ => {}
@@ -234,8 +257,10 @@ impl Saga {
             State::PlacingHold | State::Authorizing | State::ConfirmingHold => {
                 // The buyer's first request may still run, and may authorize the payment at any moment.
                 self.must_void = true;
-                let why =
-                    Rejection::new("purchase-cancelled", "the purchase was cancelled; nothing was charged");
+                let why = Rejection::of_kind(
+                    ProblemKind::PurchaseCancelled,
+                    "the purchase was cancelled; nothing was charged",
+                );
                 self.change_course(State::ReleasingHold, why);
                 true
             }
@@ -282,6 +307,9 @@ impl Saga {
     }
 
     pub(crate) fn reason(&self) -> Option<&str> {
-        self.obstacle.as_ref().map(|_| NEEDS_DECISION).or(self.rejection().map(|why| why.slug.as_str()))
+        if self.obstacle.is_some() {
+            return Some(NEEDS_DECISION);
+        }
+        self.rejection().map(|why| why.slug.as_str())
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use service_kit::CallError;
 use ticketing_types::inventory::ShortLine;
-use ticketing_types::{Cart, EventId};
+use ticketing_types::{Cart, EventId, ProblemKind};
 
 use super::purchase::Purchase;
 use super::saga::Rejection;
@@ -60,7 +60,7 @@ impl SoldOut {
             events.get(event_id).filter(|until| **until > now)?;
             Some(ShortLine { event_id: event_id.clone(), requested, available: 0, may_return: false })
         });
-        let mut why = Rejection::new("sold-out", "not enough seats are free");
+        let mut why = Rejection::of_kind(ProblemKind::SoldOut, "not enough seats are free");
         why.members.insert("lines".to_owned(), json!(lines.collect::<Option<Vec<_>>>()?));
         Some(why)
     }

@@ -9,7 +9,7 @@ use std::time::Instant;
 use service_kit::{CallError, Effect, Problem, traces};
 use ticketing_types::billing::{AuthorizePayment, RefundPayment};
 use ticketing_types::inventory::PlaceHold;
-use ticketing_types::{CallContext, Money, PurchaseId, RefundId};
+use ticketing_types::{CallContext, Money, ProblemKind, PurchaseId, RefundId};
 use tracing::Instrument as _;
 
 use super::Checkout;
@@ -56,7 +56,7 @@ pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, conte
     };
     // An injected error stands for an answer that did not arrive.
     let injected = checkout.faults.at(point, context).scope(purchase.id.as_str()).hit().await;
-    injected.map_or(Outcome::Unknown, |_| outcome)
+    if injected.is_ok() { outcome } else { Outcome::Unknown }
 }
 
 /// Calls the service that executes the next step of `purchase`.
@@ -158,15 +158,18 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         // The call was not executed.
         (_, None) => Outcome::Busy(rejection(error)),
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
-        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::new(
-            "lock-unavailable",
+        (_, Some(Refusal::LockLost)) => Outcome::Busy(Rejection::of_kind(
+            ProblemKind::LockUnavailable,
             "the lock was lost during each try; no seats were held",
         )),
         // Nothing was done, and it is not the buyer's fault. The next try can go to another instance.
         (State::PlacingHold | State::Authorizing, Some(Refusal::Misrouted)) => {
             tracing::warn!(%error, "a URL does not lead to its service");
-            let name = if purchase.saga.state() == State::PlacingHold { "inventory" } else { "billing" };
-            Outcome::Busy(Rejection::new(&format!("{name}-unavailable"), &error.to_string()))
+            let kind = match purchase.saga.state() {
+                State::PlacingHold => ProblemKind::InventoryUnavailable,
+                _ => ProblemKind::BillingUnavailable,
+            };
+            Outcome::Busy(Rejection::of_kind(kind, &error.to_string()))
         }
         // These are decisions of the service about this step, which the saga must follow.
         (State::PlacingHold | State::Authorizing, Some(refusal)) if refusal != Refusal::ByGateway => {
@@ -179,8 +182,8 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         // succeeded. Undoing the purchase could then be wrong, so the step is repeated.
         (step, Some(_)) => {
             tracing::error!(%error, ?step, purchase.id = %purchase.id, "a step was refused that cannot be refused");
-            purchase.saga.obstacle =
-                Some(format!("the shop cannot continue until its operator acts: {error}"));
+            let why = format!("the shop cannot continue until its operator acts: {error}");
+            purchase.saga.record_obstacle(why);
             Outcome::Unknown
         }
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use service_kit::{Problem, problem::MEDIA_TYPE};
-use ticketing_types::PurchaseId;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
+use ticketing_types::{ProblemKind, PurchaseId};
 
 use crate::domain::answer::{path, problem_of};
 use crate::domain::buy::CheckoutError;
@@ -43,20 +43,21 @@ impl From<CheckoutError> for Problem {
     fn from(error: CheckoutError) -> Self {
         let detail = error.to_string();
         match error {
-            CheckoutError::KeyReused => {
-                Self::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency-key-reused").detail(detail)
-            }
-            CheckoutError::InProgress(id) => Self::new(StatusCode::CONFLICT, "purchase-in-progress")
+            CheckoutError::KeyReused => ProblemKind::IdempotencyKeyReused.problem().detail(detail),
+            CheckoutError::InProgress(id) => ProblemKind::PurchaseInProgress
+                .problem()
                 .detail(detail)
                 .with("purchase_id", &id)
                 .retry_after(RETRY_AFTER),
             CheckoutError::Busy(why) => Self::busy(why.slug, RETRY_AFTER).detail(detail),
             CheckoutError::SoldOut(why) => problem_of(&why),
-            CheckoutError::NotFound => Self::new(StatusCode::NOT_FOUND, "purchase-not-found").detail(detail),
+            CheckoutError::NotFound => ProblemKind::PurchaseNotFound.problem().detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),
             CheckoutError::Unknown(Some(error)) => service_db::problem_after_effect(&error),
-            CheckoutError::Unknown(None) => Self::busy("outcome-unknown", RETRY_AFTER).detail(detail),
+            CheckoutError::Unknown(None) => {
+                ProblemKind::OutcomeUnknown.problem().retry_after(RETRY_AFTER).detail(detail)
+            }
         }
     }
 }

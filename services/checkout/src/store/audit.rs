@@ -15,7 +15,7 @@ use ticketing_types::checkout::{
     CheckoutRecords, PurchaseDetails, PurchaseRecord, PurchaseStatus, PurchaseView,
 };
 use ticketing_types::inventory::Ticket;
-use ticketing_types::{Buyer, Currency, EventId, Line, Money, PurchaseId, TicketId};
+use ticketing_types::{Buyer, Currency, EventId, Line, Money, ProblemKind, PurchaseId, TicketId};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Store;
@@ -224,7 +224,8 @@ impl Row {
                 // A reason that buyers do not know is answered as `purchase-refused`.
                 let slug = refusal.r#type.strip_prefix("/problems/");
                 let reason = self.reason.as_deref().filter(|_| self.status == PurchaseStatus::Rejected);
-                (slug == reason.or(Some("purchase-cancelled")) || slug == Some("purchase-refused"))
+                (slug == reason.or(Some(ProblemKind::PurchaseCancelled.slug()))
+                    || slug == Some(ProblemKind::PurchaseRefused.slug()))
                     && (Some(refusal.status), &refusal.purchase_id) == (*answer_status, id)
             });
         }

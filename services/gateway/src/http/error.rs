@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use service_kit::Problem;
+use ticketing_types::ProblemKind;
 
 use crate::domain::ledger::LedgerError;
 use crate::domain::rules::Refusal;
@@ -15,25 +15,27 @@ impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         match error {
             LedgerError::Refused(refusal) => refused(&refusal),
-            LedgerError::Contended => Problem::busy("database-busy", RETRY_AFTER).detail(error.to_string()),
+            LedgerError::Contended => {
+                ProblemKind::DatabaseBusy.problem().retry_after(RETRY_AFTER).detail(error.to_string())
+            }
             LedgerError::Database(error) => service_db::problem(&error),
         }
     }
 }
 
 fn refused(refusal: &Refusal) -> Problem {
-    let (status, slug) = match refusal {
-        Refusal::KeyReused => (StatusCode::UNPROCESSABLE_ENTITY, "key-reused"),
-        Refusal::ReferenceClosed => (StatusCode::CONFLICT, "reference-closed"),
-        Refusal::AuthorizationNotFound => (StatusCode::NOT_FOUND, "authorization-not-found"),
-        Refusal::AuthorizationVoided => (StatusCode::CONFLICT, "authorization-voided"),
-        Refusal::AlreadyCaptured => (StatusCode::CONFLICT, "already-captured"),
-        Refusal::ExceedsAuthorization => (StatusCode::UNPROCESSABLE_ENTITY, "exceeds-authorization"),
-        Refusal::CurrencyMismatch => (StatusCode::UNPROCESSABLE_ENTITY, "currency-mismatch"),
-        Refusal::OverRefund { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "over-refund"),
-        Refusal::FailedBeforeCharging => (StatusCode::SERVICE_UNAVAILABLE, "processor-unavailable"),
+    let kind = match refusal {
+        Refusal::KeyReused => ProblemKind::KeyReused,
+        Refusal::ReferenceClosed => ProblemKind::ReferenceClosed,
+        Refusal::AuthorizationNotFound => ProblemKind::AuthorizationNotFound,
+        Refusal::AuthorizationVoided => ProblemKind::AuthorizationVoided,
+        Refusal::AlreadyCaptured => ProblemKind::AlreadyCaptured,
+        Refusal::ExceedsAuthorization => ProblemKind::ExceedsAuthorization,
+        Refusal::CurrencyMismatch => ProblemKind::CurrencyMismatch,
+        Refusal::OverRefund { .. } => ProblemKind::OverRefund,
+        Refusal::FailedBeforeCharging => ProblemKind::ProcessorUnavailable,
     };
-    let problem = Problem::new(status, slug).detail(refusal.to_string());
+    let problem = kind.problem().detail(refusal.to_string());
     match refusal {
         Refusal::OverRefund { refundable_minor } => problem.with("refundable", refundable_minor),
         Refusal::FailedBeforeCharging => problem.retry_after(RETRY_AFTER),
@@ -43,5 +45,5 @@ fn refused(refusal: &Refusal) -> Problem {
 
 /// 402. A decline has a ledger line, so a retry is declined again.
 pub(super) fn declined() -> Problem {
-    Problem::new(StatusCode::PAYMENT_REQUIRED, "card-declined").detail("the card was declined")
+    ProblemKind::CardDeclined.problem().detail("the card was declined")
 }

@@ -2,38 +2,40 @@
 
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use service_kit::Problem;
+use ticketing_types::ProblemKind;
 
 use crate::domain::error::InventoryError;
 
 impl From<InventoryError> for Problem {
     fn from(error: InventoryError) -> Self {
         let detail = error.to_string();
-        let problem = |status, slug: &'static str| Self::new(status, slug).detail(&detail);
+        let problem = |kind: ProblemKind| kind.problem().detail(&detail);
         match error {
-            InventoryError::EventNotFound(_) => problem(StatusCode::NOT_FOUND, "event-not-found"),
-            InventoryError::EventExists => problem(StatusCode::CONFLICT, "event-exists"),
+            InventoryError::EventNotFound(_) => problem(ProblemKind::EventNotFound),
+            InventoryError::EventExists => problem(ProblemKind::EventExists),
             InventoryError::UnknownEvent(event_id) => {
-                problem(StatusCode::UNPROCESSABLE_ENTITY, "unknown-event").with("event_id", event_id)
+                problem(ProblemKind::UnknownEvent).with("event_id", event_id)
             }
-            InventoryError::MixedCurrencies => problem(StatusCode::UNPROCESSABLE_ENTITY, "mixed-currencies"),
+            InventoryError::MixedCurrencies => problem(ProblemKind::MixedCurrencies),
             InventoryError::AmountTooLarge => Self::invalid("/items", detail),
-            InventoryError::SoldOut(lines) => problem(StatusCode::CONFLICT, "sold-out").with("lines", lines),
+            InventoryError::SoldOut(lines) => problem(ProblemKind::SoldOut).with("lines", lines),
             InventoryError::LimitReached { event_id, limit, held_or_owned, requested } => {
-                problem(StatusCode::UNPROCESSABLE_ENTITY, "limit-reached")
+                problem(ProblemKind::LimitReached)
                     .with("event_id", event_id)
                     .with("limit", limit)
                     .with("held_or_owned", held_or_owned)
                     .with("requested", requested)
             }
-            InventoryError::HoldMismatch => problem(StatusCode::CONFLICT, "hold-mismatch"),
-            InventoryError::StaleToken(_) => problem(StatusCode::CONFLICT, "stale-fencing-token"),
-            InventoryError::Contended => Self::busy("contended", Duration::from_secs(1)).detail(detail),
-            InventoryError::HoldNotFound => problem(StatusCode::NOT_FOUND, "hold-not-found"),
-            InventoryError::HoldClosed => problem(StatusCode::CONFLICT, "hold-closed"),
-            InventoryError::HoldExpired => problem(StatusCode::CONFLICT, "hold-expired"),
-            InventoryError::HoldConfirmed => problem(StatusCode::CONFLICT, "hold-confirmed"),
+            InventoryError::HoldMismatch => problem(ProblemKind::HoldMismatch),
+            InventoryError::StaleToken(_) => problem(ProblemKind::StaleFencingToken),
+            InventoryError::Contended => {
+                ProblemKind::Contended.problem().retry_after(Duration::from_secs(1)).detail(detail)
+            }
+            InventoryError::HoldNotFound => problem(ProblemKind::HoldNotFound),
+            InventoryError::HoldClosed => problem(ProblemKind::HoldClosed),
+            InventoryError::HoldExpired => problem(ProblemKind::HoldExpired),
+            InventoryError::HoldConfirmed => problem(ProblemKind::HoldConfirmed),
             InventoryError::Guard(error) => error.into(),
             InventoryError::Injected(problem) => problem,
             InventoryError::Database(error) => service_db::problem(&error),

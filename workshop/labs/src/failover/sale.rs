@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use service_kit::CallError;
-use ticketing_types::Strategy;
+use ticketing_types::{ProblemKind, Strategy};
 
 use super::SALE_MAX;
 use super::redis_pair::RedisPair;
@@ -80,7 +80,9 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     let answers = [ana.finish().await?, ben.finish().await?];
     let of_ana = match &answers[0] {
         _ if ana_has_lock => Lock::Granted,
-        Err(error) if ana_has_ended && error.slug() == "lock-unavailable" => Lock::NotGranted,
+        Err(error) if ana_has_ended && error.slug() == ProblemKind::LockUnavailable.slug() => {
+            Lock::NotGranted
+        }
         _ => Lock::Unknown,
     };
     Ok(Sale { ana: of_ana, ben: of_ben, tickets: tickets(&answers) })
@@ -89,7 +91,10 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
 fn tickets(answers: &[Result<usize, CallError>]) -> Option<usize> {
     let count = |answer: &Result<usize, CallError>| match answer {
         Ok(tickets) => Some(*tickets),
-        Err(error) => matches!(error.slug(), "sold-out" | "lock-unavailable").then_some(0),
+        Err(error) => match ProblemKind::from_slug(error.slug()) {
+            Some(ProblemKind::SoldOut | ProblemKind::LockUnavailable) => Some(0),
+            _ => None,
+        },
     };
     answers.iter().map(count).sum()
 }
@@ -158,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_buyer_without_an_answer_may_have_a_ticket() {
-        let silent = CallError::Unknown { peer: "inventory", reason: "timeout".into() };
+        let silent = CallError::Unknown { peer: "inventory", reason: "timeout".into(), answer: None };
         assert_eq!(tickets(&[Ok(1), Err(silent)]), None);
         assert_eq!(tickets(&[Ok(1), Ok(1)]), Some(2));
     }

@@ -8,6 +8,7 @@
 use std::collections::HashSet;
 use std::fmt::Display;
 
+use ticketing_types::ProblemKind;
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::checkout::{PurchaseDetails, PurchaseRecord, PurchaseStatus};
@@ -203,7 +204,11 @@ impl<'a> Case<'a> {
     fn compare_outcome(&self, payment: &PaymentRecord) -> Agreement {
         use PaymentStatus::{Captured, Declined, Voided};
         let fits = match (self.purchase.status, self.purchase.reason.as_deref()) {
-            (PurchaseStatus::Rejected, Some("payment-declined")) => payment.status == Declined,
+            (PurchaseStatus::Rejected, _)
+                if self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined) =>
+            {
+                payment.status == Declined
+            }
             (PurchaseStatus::Rejected, _) => matches!(payment.status, Voided | Declined),
             // The shop has cancelled the tickets because they could not be paid.
             (PurchaseStatus::Cancelled, Some(_)) => payment.status == Voided,
@@ -275,7 +280,7 @@ impl<'a> Case<'a> {
 
     fn needs_no_payment(&self) -> Agreement {
         let was_asked = self.purchase.status != PurchaseStatus::Rejected
-            || self.purchase.reason.as_deref() == Some("payment-declined");
+            || self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined);
         require(!was_asked, "checkout has the answer of its payment, but billing has no payment")?;
         require(self.entries.is_empty(), "the ledger has entries for it, but billing has no payment")
     }

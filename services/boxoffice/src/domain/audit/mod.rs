@@ -37,9 +37,9 @@ mod statements;
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
-use ticketing_types::EventId;
 use ticketing_types::audit::{AuditReport, PurchaseCounts, Verdict};
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
+use ticketing_types::{EventId, ProblemKind};
 
 use records::View;
 pub(crate) use records::{Records, charges_in, charges_too_many};
@@ -89,11 +89,11 @@ fn count(view: &View<'_>, is: impl Fn(&PurchaseRecord) -> bool) -> i64 {
 fn counts(purchases: &[PurchaseRecord]) -> PurchaseCounts {
     let mut counts = PurchaseCounts::default();
     for purchase in purchases {
-        let counter = match (purchase.status, purchase.reason.as_deref()) {
+        let counter = match (purchase.status, purchase.problem_kind()) {
             (PurchaseStatus::Completed, _) => &mut counts.completed,
             (PurchaseStatus::Pending, _) => &mut counts.pending,
-            (PurchaseStatus::Rejected, Some("payment-declined")) => &mut counts.declined,
-            (PurchaseStatus::Rejected, Some("sold-out")) => &mut counts.sold_out,
+            (PurchaseStatus::Rejected, Some(ProblemKind::PaymentDeclined)) => &mut counts.declined,
+            (PurchaseStatus::Rejected, Some(ProblemKind::SoldOut)) => &mut counts.sold_out,
             (PurchaseStatus::Rejected | PurchaseStatus::Cancelled, _) => &mut counts.other,
         };
         *counter += 1;

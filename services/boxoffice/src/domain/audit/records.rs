@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use ticketing_types::ProblemKind;
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
@@ -215,7 +216,8 @@ impl<'a> View<'a> {
     /// may have been refused for another event.
     pub(super) fn refused(&self) -> impl Iterator<Item = i64> {
         let refused = |purchase: &&PurchaseRecord| {
-            purchase.reason.as_deref() == Some("sold-out") && purchase.quantity == purchase.quantity_all
+            purchase.problem_kind() == Some(ProblemKind::SoldOut)
+                && purchase.quantity == purchase.quantity_all
         };
         self.purchases().iter().filter(refused).map(|purchase| purchase.quantity)
     }

@@ -5,8 +5,8 @@
 
 use std::net::SocketAddr;
 
-use axum::http::StatusCode;
 use service_kit::Problem;
+use ticketing_types::ProblemKind;
 
 use super::ballots::Ballots;
 use super::question::check_option;
@@ -46,7 +46,7 @@ impl Poll {
 }
 
 pub(super) fn closed(why: &str) -> Problem {
-    Problem::new(StatusCode::CONFLICT, "vote-closed").detail(why)
+    ProblemKind::VoteClosed.problem().detail(why)
 }
 
 #[cfg(test)]

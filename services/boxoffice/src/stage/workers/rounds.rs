@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use buyers::{Plan, Progress, RunId, Shop, ShopError};
 use chrono::Utc;
 use parking_lot::{Mutex, MutexGuard};
 use service_kit::{Problem, Tasks};
+use ticketing_types::ProblemKind;
 use tokio_util::sync::CancellationToken;
 
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
@@ -41,7 +41,8 @@ impl Rounds {
         let plan = request.plan(RunId::fresh())?;
         let mut kept = self.kept();
         if let Some((running, _)) = kept.iter().find(|(round, _)| round.status == RoundStatus::Running) {
-            return Err(Problem::new(StatusCode::CONFLICT, "round-running")
+            return Err(ProblemKind::RoundRunning
+                .problem()
                 .detail("a round is running; two at the same time would measure each other")
                 .with("round", &running.id)
                 .retry_after(RETRY_AFTER));

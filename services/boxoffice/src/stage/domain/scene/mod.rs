@@ -10,15 +10,14 @@ mod votes;
 
 use std::time::Instant;
 
-use axum::http::StatusCode;
 use chrono::{DateTime, Utc};
 use lock_api::Holder;
 use serde::{Deserialize, Serialize};
 use service_kit::Problem;
 use service_kit::breakpoints::Orders;
-use ticketing_types::EventId;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::stepping::Row;
+use ticketing_types::{EventId, ProblemKind};
 use utoipa::ToSchema;
 
 use self::column::{Column, KeepAlive};
@@ -185,5 +184,5 @@ impl Scene {
 }
 
 pub(crate) fn refused(why: &str) -> Problem {
-    Problem::new(StatusCode::CONFLICT, "action-refused").detail(why)
+    ProblemKind::ActionRefused.problem().detail(why)
 }

@@ -16,7 +16,7 @@ use serde_json::json;
 use service_kit::{Problem, repeat};
 use ticketing_types::inventory::StrategyList;
 use ticketing_types::stepping::TIME_MAX;
-use ticketing_types::{Cart, EventId, Strategy};
+use ticketing_types::{Cart, EventId, ProblemKind, Strategy};
 use tokio::sync::{Mutex, watch};
 use utoipa::ToSchema;
 
@@ -81,7 +81,11 @@ impl Scenes {
             return Ok(());
         }
         let detail = format!("the presenter sells {event_id} step by step; nothing was done");
-        Err(Problem::busy("event-on-stage", RETRY_AFTER).detail(detail).with("event_id", event_id))
+        Err(ProblemKind::EventOnStage
+            .problem()
+            .retry_after(RETRY_AFTER)
+            .detail(detail)
+            .with("event_id", event_id))
     }
 
     /// Starts a scene on a new event, in place of the one before.

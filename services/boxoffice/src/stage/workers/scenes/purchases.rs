@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use service_kit::breakpoints::Orders;
 use service_kit::instances::Status;
 use service_kit::{Outgoing, Problem};
+use ticketing_types::ProblemKind;
 use ticketing_types::header::{BREAKPOINTS, IDEMPOTENCY_KEY};
 use ticketing_types::stepping::{GuardedRow, Report, TIME_MAX};
 use tokio_util::task::AbortOnDropHandle;
@@ -68,8 +69,9 @@ impl Purchases {
             match &mut purchase.request {
                 None if column.started > 0 => purchase.send(state),
                 Some(request) if request.is_finished() => {
-                    let (answer, at) =
-                        request.await.unwrap_or_else(|_| ("outcome-unknown".to_owned(), Instant::now()));
+                    let (answer, at) = request
+                        .await
+                        .unwrap_or_else(|_| (ProblemKind::OutcomeUnknown.slug().to_owned(), Instant::now()));
                     column.end(answer, at);
                 }
                 _ => {}
