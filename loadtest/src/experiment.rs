@@ -1,6 +1,6 @@
 //! The experiments of `loadtest compare`.
 //!
-//! This module names them and says what each one tests. `plans` turns an experiment and the flags into its sides.
+//! This module names them and says what each one tests. `round_plans` turns an experiment and the flags into its sides.
 
 use buyers::judge::Race;
 use clap::ValueEnum as _;

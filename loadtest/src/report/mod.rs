@@ -14,30 +14,23 @@
 //! | `comparison` | the result |
 //! | `timeline`, `profiles` | two of its parts |
 
-mod checks;
+mod charts;
 mod comparison;
-mod curve;
-mod files;
-mod finding;
-mod html;
-mod markdown;
-mod profiles;
-mod run;
-mod story;
-mod summary;
-mod table;
-mod text;
-mod timeline;
+mod conclusion;
+pub(crate) mod goose_files;
+pub(crate) mod reserved_files;
+mod single_run;
+mod wrap;
 
-pub use comparison::{Comparison, ExperimentReport, SideReport};
-pub use files::write;
-pub(crate) use files::{contents, files};
-pub use profiles::Profiles;
-pub(crate) use run::RunReport;
-pub use summary::summary;
-pub(crate) use table::audit_of_sale;
-pub use table::{experiment, table};
-pub use timeline::{Sale, Timeline};
+pub(crate) use self::comparison::details::audit_of_sale;
+pub use self::comparison::details::{experiment, table};
+pub use self::comparison::summary::summary;
+pub use self::comparison::write;
+pub(crate) use self::comparison::{contents, files};
+pub(crate) use self::single_run::RunReport;
+pub use crate::measurements::build_profiles::Profiles;
+pub use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
+pub use crate::measurements::timeline::{Sale, Timeline};
 
-pub use crate::traffic::{Curve, Estimate, Measured, Point};
-pub use crate::wrap::wrap;
+pub use self::wrap::wrap;
+pub use crate::measurements::traffic::{Curve, Estimate, Measured, Point};

@@ -1,0 +1,130 @@
+//! `loadtest compare`: runs rounds of the experiments, and reports their sides next to each other.
+//!
+//! `rounds` runs one experiment, `traffic` the one of that name, and `meter` shows the progress. A pipe gets the details of
+//! each experiment when it has ended. The ending has the story, the table and the result. `scripted` runs a k6 script instead.
+
+mod progress_meter;
+pub(crate) mod round_plans;
+mod rounds;
+mod rounds_by_rate;
+mod scripted;
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use kit_output::{errln, out};
+use service_kit::Machine;
+use ticketing_types::plural;
+
+use self::progress_meter::Meter;
+use self::rounds::Rounds;
+use crate::cli::CompareArgs;
+use crate::experiment::Experiment;
+use crate::judge::conclusion::{Conclusion, EXIT_INCOMPLETE};
+use crate::report::reserved_files::Claim;
+use crate::report::{self, Comparison, Profiles};
+use crate::target::Target;
+
+/// Runs the comparison, writes the reports, and returns the exit status.
+pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
+    if args.script.is_none() {
+        args.check_unused_flags()?.iter().for_each(|warning| errln!("loadtest: {warning}"));
+    }
+    std::fs::create_dir_all(&args.out)
+        .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
+    if let Some(script) = &args.script {
+        return scripted::run(args, script).await;
+    }
+    let mut claim = Claim::begin(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
+    let status = compare(args, &mut claim).await;
+    claim.settle_error(status)
+}
+
+async fn compare(args: &CompareArgs, claim: &mut Claim) -> anyhow::Result<u8> {
+    let target = Target::open(&args.shop).await?;
+    let profiles = Profiles::with_shop(target.profile().await);
+    let mut experiments = Vec::new();
+    let mut strategies = Vec::new();
+    let mut timelines = Vec::new();
+    let rounds = args
+        .experiments
+        .iter()
+        .map(|&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args)));
+    let has_details = args.details || !kit_output::stdout().is_terminal();
+    let meter = Meter::new(rounds.sum());
+    for &experiment in &args.experiments {
+        let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
+        let (report, first_rounds) = rounds.run().await?;
+        if has_details {
+            meter.print(&(report::experiment(&report) + "\n"));
+        }
+        if experiment == Experiment::LastTickets {
+            strategies = report.sides.iter().map(|side| side.result.clone()).collect();
+            timelines = first_rounds;
+        }
+        experiments.push(report);
+    }
+    drop(meter);
+    let comparison = Comparison {
+        version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
+        profiles,
+        machine: Machine::describe(),
+        settings: settings(args, &target.name),
+        experiments,
+        strategies,
+        timelines,
+    };
+    let conclusion = comparison.conclude(args.max_p99_ms, args.typed.line_of("compare"));
+    claim.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some))?;
+    print(&comparison, &conclusion, &args.out, has_details);
+    Ok(conclusion.status())
+}
+
+fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
+    let files = report::files(folder).map(|file| file.path.display().to_string());
+    if has_details {
+        files.iter().for_each(|file| errln!("wrote {file}"));
+        let Comparison { version, machine, profiles, settings, .. } = comparison;
+        out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
+        out!("{}\n", report::wrap(settings, 0));
+    }
+    let [_, page] = files;
+    out!("{}{}", conclusion.story_text(), report::summary(&comparison.experiments));
+    out!("Charts: {page}\n{}", conclusion.text());
+}
+
+fn settings(args: &CompareArgs, target: &str) -> String {
+    let in_rounds = args.experiments.iter().filter(|it| **it != Experiment::Traffic);
+    let rounds = in_rounds.map(|&it| round_plans::rounds(it, args)).max().unwrap_or(1);
+    let mut text = format!("{} of each side", plural(rounds, "round"));
+    let staged = [
+        (Experiment::PausedHolder, "1 of the paused holder"),
+        (Experiment::LeaderFails, "1 of the failing leader"),
+    ];
+    let staged: Vec<_> =
+        staged.iter().filter(|(it, _)| args.experiments.contains(it)).map(|(_, words)| *words).collect();
+    if rounds > 1 && !staged.is_empty() {
+        text += &format!(" ({})", staged.join(", "));
+    }
+    if args.experiments.contains(&Experiment::Traffic) {
+        text +=
+            if args.experiments.len() == 1 { " at each rate" } else { ", and 1 at each rate of the traffic" };
+    }
+    text += &format!(", seed {}, {target}", args.seed);
+    if args.experiments.contains(&Experiment::LastTickets) {
+        let events =
+            if args.events > 1 { format!("each of {} events", args.events) } else { "one event".to_owned() };
+        text += &format!(
+            ". The last tickets: {} for {} of {events}",
+            plural(args.buyers, "buyer"),
+            plural(args.capacity, "seat")
+        );
+    }
+    if args.widen_ms > 0 {
+        text += &format!(", {} ms of delay between read and write", args.widen_ms);
+    }
+    if let Some(key) = args.payment_key {
+        text += &format!(", payment keys: {key}");
+    }
+    text + if rounds > 1 { ". Counts are lowest–highest, times and speeds are medians." } else { "." }
+}

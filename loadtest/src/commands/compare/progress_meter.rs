@@ -1,0 +1,68 @@
+//! Shows on the standard error how far a comparison is: one bar in a terminal, and a line per finished round in a log.
+
+use std::time::Duration;
+
+use buyers::{Phase, Progress, RoundReport};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use kit_output::{errln, out};
+
+use crate::judge::conclusion::State;
+
+const REDRAW_EVERY: Duration = Duration::from_millis(200);
+
+pub(super) struct Meter(ProgressBar);
+
+impl Meter {
+    /// Begins a comparison with so many rounds, those of all sides together.
+    pub(super) fn new(rounds: u64) -> Self {
+        let style =
+            ProgressStyle::with_template("{bar:16} {percent:>3}% {wide_msg}").expect("a valid template");
+        Self(kit_output::progress_bar(Some(rounds)).with_style(style).with_finish(ProgressFinish::AndClear))
+    }
+
+    pub(super) fn begin(&self, title: &str) {
+        if self.0.is_hidden() {
+            errln!("{title}");
+        }
+    }
+
+    /// Shows the phases of a round until it has ended.
+    pub(super) async fn during<T>(
+        &self,
+        label: &str,
+        progress: &Progress,
+        round: impl Future<Output = T>,
+    ) -> T {
+        let show = async {
+            loop {
+                let now = progress.now();
+                self.0.set_message(match now.phase {
+                    Phase::Burst => format!("{label}: {} of {} answered", now.answered, now.expected),
+                    Phase::Storm => format!("{label}: retry storm"),
+                    Phase::Preparing => label.to_owned(),
+                    Phase::Resting | Phase::Checking | Phase::Done => format!("{label}: counting"),
+                });
+                tokio::time::sleep(REDRAW_EVERY).await;
+            }
+        };
+        tokio::select! {
+            result = round => result,
+            never = show => never,
+        }
+    }
+
+    /// Counts a round of a side. It has no report if the shop cannot run it.
+    pub(super) fn count(&self, round: &str, setting: &str, report: Option<&RoundReport>) {
+        self.0.inc(1);
+        if let Some(report) = report.filter(|_| self.0.is_hidden()) {
+            let seconds = report.wall_ms / 1000.0;
+            let verdict = State::from(report.verdict).name();
+            errln!("{round} {setting:<14} {seconds:5.1} s  {verdict}: {}", report.reason);
+        }
+    }
+
+    /// Prints to the standard output, above the bar.
+    pub(super) fn print(&self, text: &str) {
+        self.0.suspend(|| out!("{text}"));
+    }
+}

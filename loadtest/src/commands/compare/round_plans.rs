@@ -1,0 +1,179 @@
+//! Turns an experiment and the flags of `loadtest compare` into the plans of its rounds.
+//!
+//! An experiment has one plan, and *sides* that differ from it in one setting. A lock has three sides, so that each step adds
+//! one thing: `none`, the lock alone (`raft-unfenced`), and the lock with the check of its write (`raft`). The charge strategy
+//! switches the locks of checkout and billing together, but each experiment sends its duplicates to only one of the two.
+
+use buyers::{Plan, RunId, StormPlan, failover};
+use ticketing_types::billing::Card;
+use ticketing_types::plural;
+use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
+
+use crate::cli::CompareArgs;
+use crate::experiment::Experiment;
+use crate::measurements::traffic;
+
+/// Most buyers of an experiment about money. Each of them gets a seat, and can be charged twice.
+const PAYING_BUYERS_MAX: u32 = 50;
+
+/// Returns the rounds of each side.
+pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
+    match experiment {
+        Experiment::Traffic => args.rates.len() as u32,
+        _ if experiment.is_staged() => 1,
+        _ => args.rounds,
+    }
+}
+
+/// Says in a few words what happens.
+pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
+    let plan = plan(experiment, args);
+    let buyers = plural(plan.buyers, "buyer");
+    let s = if plan.buyers == 1 { "s" } else { "" };
+    match experiment {
+        Experiment::LastTickets => {
+            format!("{buyers} want{s} {}", plural(plan.events * plan.capacity, "seat"))
+        }
+        Experiment::DoubleClick => format!("{buyers} click{s} twice"),
+        Experiment::DeliveredTwice => {
+            format!("{} sent twice, {} keys", plural(plan.buyers, "payment"), plan.payment_key())
+        }
+        Experiment::LostReply if plan.buyers == 1 => "1 reply lost".to_owned(),
+        Experiment::LostReply => format!("{} replies lost", plan.buyers),
+        Experiment::PausedHolder => "a lock holder is paused".to_owned(),
+        Experiment::LeaderFails => "the lock's leader fails".to_owned(),
+        Experiment::Traffic => "buyers arrive at random".to_owned(),
+    }
+}
+
+/// Returns the value of the setting that differs, and the plan, of each side.
+pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
+    let plan = plan(experiment, args);
+    let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
+    match experiment {
+        Experiment::LastTickets => args.strategies.iter().map(with_strategy).collect(),
+        Experiment::LeaderFails => vec![with_strategy(&Strategy::Raft)],
+        Experiment::Traffic => [Strategy::None, Strategy::Raft].iter().map(with_strategy).collect(),
+        Experiment::PausedHolder => {
+            [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
+        }
+        Experiment::DoubleClick | Experiment::DeliveredTwice => {
+            let locks = match plan.charge_strategy() {
+                ChargeStrategy::None => vec![ChargeStrategy::None],
+                ChargeStrategy::Raft => {
+                    vec![ChargeStrategy::None, ChargeStrategy::RaftUnfenced, ChargeStrategy::Raft]
+                }
+                other => vec![ChargeStrategy::None, other],
+            };
+            let side =
+                |lock: ChargeStrategy| (lock.name(), Plan { charge_strategy: Some(lock), ..plan.clone() });
+            locks.into_iter().map(side).collect()
+        }
+        Experiment::LostReply => {
+            let side = |key: PaymentKey| (key.name(), Plan { payment_key: Some(key), ..plan.clone() });
+            vec![side(PaymentKey::Fresh), side(PaymentKey::Stable)]
+        }
+    }
+}
+
+/// Describes the settings that all sides share.
+pub(crate) fn same(experiment: Experiment, args: &CompareArgs) -> String {
+    let plan = plan(experiment, args);
+    let seats = format!("inventory's strategy {}", plan.strategy);
+    let money = format!("charge strategy {}", plan.charge_strategy());
+    let keys = format!("{} payment keys", plan.payment_key());
+    let settings = match experiment {
+        Experiment::LastTickets
+        | Experiment::PausedHolder
+        | Experiment::LeaderFails
+        | Experiment::Traffic => [money, keys],
+        Experiment::DoubleClick | Experiment::DeliveredTwice => [seats, keys],
+        Experiment::LostReply => [seats, money],
+    };
+    let seats = plural(plan.events * plan.capacity, "seat");
+    let each = if experiment == Experiment::Traffic { " for each event" } else { "" };
+    format!("{}, {seats}{each}, {}", plural(plan.buyers, "buyer"), settings.join(", "))
+}
+
+/// Returns the plan that the sides start from.
+fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
+    let fault = |point: &str, effect| FaultSpec { point: point.to_owned(), effect, percent: 100 };
+    let buyers = args.buyers.min(PAYING_BUYERS_MAX);
+    let plan = Plan {
+        // Always named, because a shop would otherwise derive it from inventory's strategy.
+        charge_strategy: Some(args.charge_strategy()),
+        payment_key: args.payment_key,
+        buyers,
+        // A second purchase needs a second seat, or it is refused before it pays.
+        capacity: 2 * buyers,
+        storm: None,
+        ..Plan::new(RunId::fresh(), Strategy::Raft)
+    };
+    match experiment {
+        Experiment::LastTickets => Plan {
+            // The locks of the money take half of the time, and have their own experiments.
+            charge_strategy: if args.quick {
+                args.charge_strategy.or(Some(ChargeStrategy::Unique))
+            } else {
+                plan.charge_strategy
+            },
+            events: args.events,
+            capacity: args.capacity,
+            buyers: args.buyers,
+            storm: (!args.no_storm && !args.quick).then(StormPlan::default),
+            fault: args.widening(),
+            ..plan
+        },
+        Experiment::DoubleClick => Plan { clicks: 2, ..plan },
+        Experiment::DeliveredTwice => Plan {
+            // With a stable key, the card gateway would stop the duplicate on both sides.
+            payment_key: args.payment_key.or(Some(PaymentKey::Fresh)),
+            fault: Some(fault("checkout.payment-request", Effect::Duplicate)),
+            ..plan
+        },
+        Experiment::LostReply => Plan { card: Card::CardLostReply, ..plan },
+        Experiment::PausedHolder => Plan { buyers: 2, capacity: 1, ..plan },
+        Experiment::LeaderFails => Plan { buyers: failover::BUYERS, capacity: failover::SEATS, ..plan },
+        Experiment::Traffic => Plan {
+            // Without the locks of the money, a slow shop can serve more events in the same time.
+            charge_strategy: args.charge_strategy.or(Some(ChargeStrategy::Unique)),
+            buyers: traffic::BUYERS,
+            capacity: traffic::SEATS,
+            fault: args.widening(),
+            ..plan
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sides_of_an_experiment_differ_in_one_setting() {
+        let args = testkit::parse_flags::<CompareArgs>(["compare"]);
+        assert_eq!(args.experiments.len(), 6);
+        for &experiment in args.experiments.iter().chain([&Experiment::Traffic]) {
+            let sides = sides(experiment, &args);
+            assert_eq!(sides.len() >= 2, experiment != Experiment::LeaderFails);
+            let first = &sides[0].1;
+            for (name, plan) in &sides[1..] {
+                let differs = [
+                    plan.strategy != first.strategy,
+                    plan.charge_strategy() != first.charge_strategy(),
+                    plan.payment_key() != first.payment_key(),
+                ];
+                assert_eq!(differs.map(u8::from).iter().sum::<u8>(), 1, "{experiment:?}, {name}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_lock_is_also_compared_without_its_check() {
+        let args = testkit::parse_flags::<CompareArgs>(["compare"]);
+        for experiment in [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice] {
+            let settings: Vec<_> = sides(experiment, &args).into_iter().map(|(setting, _)| setting).collect();
+            assert!(["none", "raft-unfenced", "raft"].iter().all(|it| settings.contains(it)), "{settings:?}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Runs the rounds of one experiment.
+//!
+//! The sides alternate, and each round starts with another one. So a machine that becomes slower affects all of them.
+
+use anyhow::bail;
+use buyers::failover::{self, Failover};
+use buyers::{
+    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyVerdict, judge, paused, round,
+};
+
+use super::progress_meter::Meter;
+use super::round_plans;
+use crate::cli::CompareArgs;
+use crate::drive_goose::send_buyers;
+use crate::experiment::Experiment;
+use crate::report::{ExperimentReport, SideReport, Timeline};
+
+/// An experiment in progress.
+pub(super) struct Rounds<'a> {
+    pub(super) experiment: Experiment,
+    pub(super) args: &'a CompareArgs,
+    pub(super) shop: &'a Shop,
+    pub(super) meter: &'a Meter,
+}
+
+/// One side of an experiment, and its rounds so far.
+pub(super) struct Side {
+    pub(super) setting: &'static str,
+    pub(super) plan: Plan,
+    pub(super) rounds: Vec<RoundReport>,
+    /// Why the shop cannot run this side.
+    pub(super) unavailable: Option<String>,
+}
+
+impl Rounds<'_> {
+    /// Runs all rounds. Also returns the sales in the first round of each side.
+    pub(super) async fn run(&self) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
+        let Self { experiment, args, .. } = *self;
+        self.meter.begin(experiment.title());
+        let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
+        let mut sides: Vec<_> = round_plans::sides(experiment, args).into_iter().map(side).collect();
+        if sides.iter().any(|side| side.plan.fault.is_some()) && self.shop.ignores_faults().await {
+            let why = "this shop does not allow faults, and the round needs one";
+            sides.iter_mut().for_each(|side| side.unavailable = Some(why.to_owned()));
+        }
+        let mut timelines = Vec::new();
+        let mut failover = None;
+        let mut traffic = None;
+        match experiment {
+            Experiment::LeaderFails => failover = self.cut_off_leader(&mut sides[0]).await?,
+            Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
+            Experiment::Traffic => traffic = self.send_traffic(&mut sides).await?,
+            _ => timelines = self.send_bursts(&mut sides).await?,
+        }
+        let report = ExperimentReport {
+            name: experiment,
+            scenario: round_plans::scenario(experiment, args),
+            differs: experiment.differs(),
+            same: round_plans::same(experiment, args),
+            sides: sides.into_iter().map(|side| side.judge(experiment)).collect(),
+            failover,
+            traffic,
+        };
+        Ok((report, timelines))
+    }
+
+    async fn send_bursts(&self, sides: &mut [Side]) -> anyhow::Result<Vec<Timeline>> {
+        let mut timelines = Vec::new();
+        for n in 0..self.args.rounds {
+            let round = format!("round {}/{}", n + 1, self.args.rounds);
+            let (later, sooner) = sides.split_at_mut(n as usize % sides.len().max(1));
+            for side in sooner.iter_mut().chain(later) {
+                if side.unavailable.is_none() {
+                    let seed = self.args.seed.wrapping_add(n.into());
+                    let plan = Plan { run: RunId::fresh(), seed, ..side.plan.clone() };
+                    let label = format!("{} {}, {round}", self.experiment.name(), side.setting);
+                    match self.send_burst(&plan, &label).await {
+                        Ok((report, timeline)) => {
+                            side.rounds.push(report);
+                            timelines.extend((n == 0).then_some(timeline));
+                        }
+                        Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
+                    }
+                }
+                self.meter.count(&round, side.setting, side.rounds.get(n as usize));
+            }
+        }
+        Ok(timelines)
+    }
+
+    async fn send_burst(&self, plan: &Plan, label: &str) -> anyhow::Result<(RoundReport, Timeline)> {
+        let progress = Progress::default();
+        let mut goose_requests = None;
+        let burst = async || {
+            let (burst, requests) =
+                send_buyers::burst(self.shop, plan, self.args.retry_for, &progress).await?;
+            goose_requests = Some(requests);
+            anyhow::Ok(burst)
+        };
+        let evidence =
+            self.meter.during(label, &progress, round::play(self.shop, plan, &progress, burst)).await?;
+        if self.has_another_protection(&evidence) {
+            let wanted = plan.charge_strategy();
+            let detail = format!(
+                "the shop has not used the charge strategy {wanted}: it is too old, or a service has no --lock-urls"
+            );
+            bail!(ShopError::StrategyUnavailable { detail });
+        }
+        let report = RoundReport { goose_requests, ..judge::experiment(&evidence, self.experiment.race()) };
+        Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
+    }
+
+    /// Whether the shop has replaced the lock that the experiment compares. Its result would be credited to that lock.
+    fn has_another_protection(&self, evidence: &Evidence) -> bool {
+        matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice)
+            && (evidence.charge_strategy() != evidence.plan.charge_strategy()
+                || evidence.lock_use.without_lock.contains(self.experiment.service()))
+    }
+
+    async fn cut_off_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
+        let plan = Plan { seed: self.args.seed, ..side.plan.clone() };
+        let progress = Progress::default();
+        let mut goose_requests = None;
+        let mut course = None;
+        let send = async |arrivals| {
+            let (burst, requests) =
+                send_buyers::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
+            goose_requests = Some(requests);
+            anyhow::Ok(burst)
+        };
+        let round = failover::run(self.shop, &plan, &progress, send);
+        match self.meter.during(&self.experiment.name(), &progress, round).await {
+            Ok((report, seen)) => {
+                side.rounds.push(RoundReport { goose_requests, ..report });
+                course = Some(seen);
+            }
+            Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
+        }
+        self.meter.count("round 1/1", side.setting, side.rounds.first());
+        Ok(course)
+    }
+
+    async fn pause_holders(&self, sides: &mut [Side]) -> anyhow::Result<()> {
+        let plan = |side: &Side| Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
+        let plans: Vec<_> = sides.iter().map(plan).collect();
+        let progress = Progress::default();
+        let label = "paused-holder, until the lock expires";
+        match self.meter.during(label, &progress, paused::run(self.shop, &plans, &progress)).await {
+            Ok(reports) => sides.iter_mut().zip(reports).for_each(|(side, report)| side.rounds.push(report)),
+            Err(error) => {
+                let why = why_unavailable(error)?;
+                sides.iter_mut().for_each(|side| side.unavailable = Some(why.clone()));
+            }
+        }
+        sides.iter().for_each(|side| self.meter.count("round 1/1", side.setting, side.rounds.first()));
+        Ok(())
+    }
+}
+
+/// Returns why the shop cannot run a side. Any other error ends the comparison.
+pub(super) fn why_unavailable(error: ShopError) -> Result<String, ShopError> {
+    match error {
+        ShopError::StrategyUnavailable { detail } => Ok(detail),
+        error => Err(error),
+    }
+}
+
+/// Whether a round had more buyers than seats, but too few of them were served to test the protection.
+fn lacks_answers(round: &RoundReport) -> bool {
+    round.buyers > round.capacity && round.unserved > 0 && round.sold + round.sold_out <= round.capacity
+}
+
+impl Side {
+    fn judge(self, experiment: Experiment) -> SideReport {
+        let mut result = judge::strategy(self.plan.strategy, self.rounds);
+        let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
+        if is_clean && experiment.is_about_seats() && result.rounds.iter().all(lacks_answers) {
+            result.verdict = StrategyVerdict::Unknown;
+            result.reason =
+                "so many buyers were not served that the seats were enough, and none could be oversold"
+                    .to_owned();
+        }
+        match (self.unavailable, result.verdict) {
+            (None, _) | (_, StrategyVerdict::Fail) => {}
+            (Some(why), StrategyVerdict::Skipped) => result.reason = why,
+            (Some(why), _) => {
+                result.verdict = StrategyVerdict::Unknown;
+                result.reason = format!("not available after round {}: {why}", result.rounds.len());
+            }
+        }
+        SideReport { setting: self.setting, result }
+    }
+}

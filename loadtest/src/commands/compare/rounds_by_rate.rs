@@ -1,0 +1,124 @@
+//! Runs the experiment [`traffic`](crate::measurements::traffic): one round for each rate.
+//!
+//! Both sides sell in the same round, each at its own events. A machine that is slower for some seconds then affects both, which
+//! matters because the lock adds only a few milliseconds.
+
+use std::time::{Duration, Instant};
+
+use buyers::{Burst, Evidence, Order, Plan, Progress, RunId, Shop, ShopError, judge};
+use futures::future::join_all;
+
+use super::rounds::{Rounds, Side, why_unavailable};
+use crate::drive_goose::send_buyers;
+use crate::measurements::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
+
+/// The clients that find the full speed of the shop, and their time.
+const CLIENTS: u32 = 16;
+const FULL_SPEED_FOR: Duration = Duration::from_secs(2);
+
+impl Rounds<'_> {
+    /// Takes the side without the lock, and that with it. Returns `None` if the shop cannot run them.
+    pub(super) async fn send_traffic(&self, sides: &mut [Side]) -> anyhow::Result<Option<Curve>> {
+        let [none, raft] = sides else { return Ok(None) };
+        let label = "traffic: choosing a load that the shop can serve";
+        let progress = Progress::default();
+        let load = match raft.unavailable.clone() {
+            Some(detail) => Err(ShopError::StrategyUnavailable { detail }),
+            None => self.meter.during(label, &progress, choose_load(self.shop, &raft.plan)).await,
+        };
+        let load = match load {
+            Ok(load) => load,
+            Err(error) => {
+                raft.unavailable = Some(why_unavailable(error)?);
+                none.unavailable.clone_from(&raft.unavailable);
+                return Ok(None);
+            }
+        };
+        let mut points = Vec::new();
+        for &rate in &self.args.rates {
+            let label = format!("traffic, {rate} per second");
+            let progress = Progress::default();
+            let round = self.send_rate([none, raft], rate, load, &progress);
+            points.push(self.meter.during(&label, &progress, round).await?);
+        }
+        Ok(Some(Curve { load: load.buyers_per_s, seats: SEATS, hall_seats: self.hall_seats(), points }))
+    }
+
+    fn hall_seats(&self) -> u32 {
+        if self.args.given.capacity { self.args.capacity } else { HALL_SEATS }
+    }
+
+    async fn send_rate(
+        &self,
+        sides: [&mut Side; 2],
+        rate: u32,
+        load: Load,
+        progress: &Progress,
+    ) -> anyhow::Result<Point> {
+        // 1. Create the events of both sides.
+        let shop = self.shop;
+        let seed = self.args.seed;
+        let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
+        let buyers = arrivals[0].len() as u32;
+        let events = arrivals[0].len() as u32 / BUYERS;
+        let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..anew(&side.plan) });
+        let mut schedule = Vec::new();
+        for (plan, times) in plans.iter().zip(&arrivals) {
+            shop.prepare(plan).await?;
+            let orders =
+                plan.burst_orders().into_iter().map(|it| Order { group: plan.strategy.name(), ..it });
+            schedule.extend(orders.zip(times.iter().copied()));
+        }
+
+        // 2. Send the buyers.
+        buyers::burst::line_up(shop, &plans[0]).await;
+        let records =
+            send_buyers::on_schedule(shop, schedule, plans[0].request_timeout, progress).await?.records;
+
+        // 3. Audit and judge each side.
+        let mut measured = Vec::new();
+        for ((side, plan), times) in sides.into_iter().zip(&plans).zip(&arrivals) {
+            let own = records.iter().filter(|record| record.group == plan.strategy.name());
+            let burst = Burst::of(own.cloned().collect());
+            let evidence = Evidence::gather(shop, plan, burst, None, Vec::new(), progress).await;
+            let report = judge::round(&evidence);
+            self.meter.count(&format!("rate {rate:>4}"), side.setting, Some(&report));
+            measured.push(load.measure(times, &evidence, &report, self.hall_seats()));
+            side.rounds.push(report);
+        }
+        let raft = measured.remove(1);
+        let none = measured.remove(0);
+        Ok(Point { rate, events, none, raft })
+    }
+}
+
+/// Returns a plan with its own events and keys. All rounds have the same seed, which would repeat the keys.
+fn anew(plan: &Plan) -> Plan {
+    let Plan { run, secret, .. } = Plan::new(RunId::fresh(), plan.strategy);
+    Plan { run, secret, ..plan.clone() }
+}
+
+/// Lets the shop sell at full speed for a moment, with the lock. Each client has its own event.
+async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
+    let plan = Plan { events: CLIENTS, capacity: 1_000_000, ..anew(with_lock) };
+    shop.probe(&plan).await?;
+    shop.prepare(&plan).await?;
+    let began = Instant::now();
+    let clients = (0..CLIENTS).map(async |client| {
+        let mut times_ms = Vec::new();
+        for buyer in (client..).step_by(CLIENTS as usize) {
+            let sent = Instant::now();
+            if sent - began > FULL_SPEED_FOR {
+                break;
+            }
+            if shop.buy(&plan.burst_order(buyer), plan.request_timeout).await.is_completed() {
+                times_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
+            }
+        }
+        times_ms
+    });
+    let load = Load::of(join_all(clients).await.concat(), began.elapsed());
+    // The shop captures the money after its answers, which must not slow down the first rate.
+    shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
+    Ok(load)
+}

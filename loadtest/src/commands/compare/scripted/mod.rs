@@ -1,0 +1,263 @@
+//! `loadtest compare --script`: runs a k6 script with each strategy, and audits the events that it has created or bought from.
+//!
+//! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from the audit, not
+//! from the script. `traffic` watches the requests, for `events` and `answers`; `verdict` judges what they have found, and `story` says it in words.
+//!
+//! In `script.json`, each run has the `result` of the whole command, and its own `checks` beside it.
+
+mod answers;
+mod events;
+mod request_watcher;
+mod story;
+mod verdict;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use anyhow::{bail, ensure};
+use buyers::judge::Promises;
+use buyers::{Plan, RunId, Shop, ShopError, StrategyReport, StrategyVerdict, judge};
+use clap::Parser as _;
+use goose_k6::{Exit, Outcome, RunArgs};
+use kit_output::{errln, out, outln};
+use serde::Serialize;
+use ticketing_types::Strategy;
+use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::plural;
+
+use self::request_watcher::Traffic;
+use self::verdict::Added;
+use crate::cli::CompareArgs;
+use crate::drive_goose::output_filter::Quiet;
+use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::report;
+use crate::report::reserved_files::{Claim, Format, ReportFile};
+use crate::target::Target;
+
+/// One run of the script: a row of the table, and an element of `script.json`.
+#[derive(Serialize)]
+struct Run {
+    strategy: Strategy,
+    verdict: StrategyVerdict,
+    audits: Vec<AuditReport>,
+    /// The audits of the events that existed before the run.
+    audits_before: Vec<AuditReport>,
+    /// `None` if no event was audited, or if an audit could not count.
+    added: Option<Added>,
+    /// Whether the script has passed its own thresholds.
+    script_passed: bool,
+    notes: Vec<String>,
+    checks: Vec<Check>,
+    /// The conclusion of all runs together, without their checks.
+    result: Option<Conclusion>,
+}
+
+impl Run {
+    /// Returns the verdict for people, which is that of the last check: the audit.
+    fn state(&self) -> State {
+        self.checks.last().map_or(self.verdict.into(), |audit| audit.verdict)
+    }
+}
+
+pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
+    ensure!(script.is_file(), "cannot read {}: a script is a file", script.display());
+    ensure!(
+        script.extension().is_none_or(|kind| kind != "toml"),
+        "a TOML script is for `loadtest sale --script`"
+    );
+    let file = args.out.join("script.json");
+    let mut claim = Claim::begin(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
+    let status = compare(args, script, &file, &mut claim).await;
+    claim.settle_error(status)
+}
+
+async fn compare(args: &CompareArgs, script: &Path, file: &Path, claim: &mut Claim) -> anyhow::Result<u8> {
+    let mut runs = Vec::new();
+    let mut strategies = args.strategies.clone();
+    for round in 1..=args.rounds {
+        for &strategy in &strategies {
+            errln!("round {round}/{} {strategy}", args.rounds);
+            runs.push(one_run(args, script, strategy).await?);
+        }
+        strategies.rotate_left(1);
+    }
+    runs.sort_by_key(|run| args.strategies.iter().position(|&strategy| strategy == run.strategy));
+    let money = match args.charge_strategy {
+        Some(strategy) => format!("All runs have the charge strategy {strategy}."),
+        None => {
+            "Each strategy also brings its own charge strategy, unless the script names one. To change only \
+                 inventory's lock, add --charge-strategy raft."
+                .to_owned()
+        }
+    };
+
+    let side =
+        |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };
+    let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
+    let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
+    let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
+    let conclusion = conclusion.with_story(story::story(&verdicts, args.typed.line_of("compare")));
+    out!("\n{}\n{}{}", conclusion.story_text(), table(&runs), report::wrap(&money, 0));
+    let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
+    runs.iter_mut().for_each(|run| run.result = Some(result.clone()));
+    claim.write(&conclusion, [Some(serde_json::to_string_pretty(&runs)?)])?;
+    outln!("The audits are in {}.", file.display());
+    out!("\n{}", conclusion.text());
+    Ok(conclusion.status())
+}
+
+async fn one_run(args: &CompareArgs, script: &Path, strategy: Strategy) -> anyhow::Result<Run> {
+    let target = Target::open(&args.shop).await?;
+    let plan = Plan {
+        charge_strategy: args.charge_strategy,
+        payment_key: args.payment_key,
+        fault: args.widening(),
+        ..Plan::new(RunId::fresh(), strategy)
+    };
+    match target.shop.probe(&plan).await {
+        Err(ShopError::StrategyUnavailable { detail }) => {
+            let verdict = StrategyVerdict::Skipped;
+            return Ok(Run {
+                strategy,
+                verdict,
+                audits: Vec::new(),
+                audits_before: Vec::new(),
+                added: None,
+                script_passed: false,
+                checks: vec![Check::audit(format!("audit ({strategy})"), State::Skipped, detail.clone())],
+                notes: vec![detail],
+                result: None,
+            });
+        }
+        probed => probed?,
+    }
+    let (outcome, traffic) = play(args, script, &target.shop, &plan).await?;
+    let (events, why_incomplete) = traffic.events.audit().await;
+    let seen = traffic.seen();
+    let added = Added::to(&events);
+    let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
+
+    let doubts = [
+        (
+            seen.elsewhere > 0,
+            format!(
+                "{} went to another address than BASE_URL, which is not audited",
+                plural(seen.elsewhere, "purchase")
+            ),
+        ),
+        (
+            outcome.broken_iterations > 0,
+            format!("{} did not reach the end", plural(outcome.broken_iterations, "iteration")),
+        ),
+    ];
+    let mut notes = Vec::from_iter(why_incomplete);
+    notes.extend(seen.answers.doubts(is_counted.then_some(added.sold)));
+    notes.extend(doubts.into_iter().filter_map(|(applies, doubt)| applies.then_some(doubt)));
+    let money = plan.charge_strategy().never_charges_twice() && !seen.risks_money;
+    let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
+    let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
+    notes.extend(notes_on_events);
+    if added.double_charged > 0 && seen.risks_money {
+        notes.push("purchases had fresh payment keys or an unsafe charge strategy, which can charge twice under any lock of inventory".to_owned());
+    }
+    let is_untested = added.sold > 0 && !seen.answers.have_overlapped;
+    if is_untested {
+        notes.push(
+            "no two purchases of one event have overlapped, so this run has not tested the lock: give each event more VUs".to_owned(),
+        );
+    }
+    let state =
+        if verdict == StrategyVerdict::Pass && is_untested { State::Untested } else { verdict.into() };
+    let observed = notes.first().map_or(verdict.name(), String::as_str);
+    let checks = checks(strategy, &outcome, Check::audit("audit".to_owned(), state, observed.to_owned()));
+    let script_passed = outcome.failure.is_none();
+    notes.extend(outcome.failure.map(|failure| failure.message));
+    Ok(Run {
+        strategy,
+        verdict,
+        audits: events.iter().map(|event| event.after.clone()).collect(),
+        audits_before: events.iter().filter_map(|event| event.audit_before().cloned()).collect(),
+        added: is_counted.then_some(added),
+        script_passed,
+        notes,
+        checks,
+        result: None,
+    })
+}
+
+/// Returns the checks of the script and the audit, with the name of the strategy.
+fn checks(strategy: Strategy, outcome: &Outcome, audit: Check) -> Vec<Check> {
+    // Where a race has done its damage, the script is expected to miss a threshold on oversold seats.
+    let missed = if audit.verdict == State::Damage { State::Damage } else { State::Fail };
+    let of_script = crate::commands::run::checks(outcome)
+        .into_iter()
+        .map(|check| if check.verdict == State::Fail { Check { verdict: missed, ..check } } else { check });
+    of_script
+        .chain([audit])
+        .map(|check| Check { rule: format!("{} ({strategy})", check.rule), ..check })
+        .collect()
+}
+
+/// Runs the script. Fails unless it has run to its end.
+async fn play(
+    args: &CompareArgs,
+    script: &Path,
+    shop: &Shop,
+    plan: &Plan,
+) -> anyhow::Result<(Outcome, Arc<Traffic>)> {
+    // The variables of `loadtest run`, such as its limits, apply here too.
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
+    let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
+    // Each run would overwrite these files, and none of them would have the audit.
+    run.report_file = Vec::new();
+    run.summary_export = None;
+    run.out = Vec::new();
+    let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
+    let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
+    run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();
+
+    let traffic = Arc::new(Traffic::new(shop, plan)?);
+    let hook = Arc::clone(&traffic);
+    let (done, outcome) = tokio::sync::oneshot::channel();
+    let _quiet = Quiet::begin()?;
+    // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
+    std::thread::spawn(move || _ = done.send(goose_k6::run(run, Some(hook), &AtomicBool::new(false))));
+    let outcome = outcome.await?;
+    if let Some(failure) = &outcome.failure
+        && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
+    {
+        let message = &failure.message;
+        ensure!(
+            !shop.is_silent().await,
+            "the shop has stopped answering, and the script has not reached its end: {message}"
+        );
+        bail!("{message}");
+    }
+    if let Some(header) = &traffic.seen().conflict {
+        bail!("the script sends {header}: leave this header out");
+    }
+    Ok((outcome, traffic))
+}
+
+fn table(runs: &[Run]) -> String {
+    let mut table = service_kit::table_of_numbers(
+        ["verdict", "strategy", "seats", "sold", "oversold", "charged twice", "thresholds"],
+        2,
+    );
+    let mut notes = String::new();
+    for run in runs {
+        let mut row = vec![run.state().name().to_owned(), run.strategy.to_string()];
+        if run.verdict != StrategyVerdict::Skipped {
+            let seats = run.audits.iter().map(|audit| audit.capacity).sum();
+            let counts = run.added.map(|added| [seats, added.sold, added.oversold, added.double_charged]);
+            row.extend(
+                counts.map_or(["?"; 4].map(str::to_owned), |counts| counts.map(|count| count.to_string())),
+            );
+            row.push(if run.script_passed { "met" } else { "missed" }.to_owned());
+        }
+        table.add_row(row);
+        notes.extend(run.notes.iter().map(|note| report::wrap(&format!("{}: {note}", run.strategy), 2)));
+    }
+    format!("{}\n\n{notes}", table.trim_fmt())
+}

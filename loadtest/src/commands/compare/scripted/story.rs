@@ -1,0 +1,39 @@
+//! Says in plain words what the runs of a script have shown. Their figures are in the table.
+
+use ticketing_types::Strategy;
+
+use crate::cli::CommandLine;
+use crate::judge::conclusion::State;
+use crate::judge::story::{Next, Story};
+
+/// What a verdict says about its strategies, the most important first.
+const SENTENCES: [(State, &str); 6] = [
+    (State::Fail, "the shop has broken a promise, which was not expected"),
+    (State::Damage, "a race has done damage, as expected"),
+    (State::Unknown, "the evidence for a verdict is missing"),
+    (State::Pass, "the shop oversold no seat and charged no card twice"),
+    (State::Untested, "there was no damage, but that proves nothing"),
+    (State::Skipped, "the shop cannot run the script"),
+];
+
+/// `runs` has the strategy and the verdict of each run, sorted by strategy. `line` is the command of the comparison.
+pub(super) fn story(runs: &[(Strategy, State)], line: CommandLine) -> Story {
+    // A strategy with several rounds gets its most important verdict.
+    let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
+    let strategies = runs.chunk_by(|a, b| a.0 == b.0);
+    let worst: Vec<_> = strategies.filter_map(|rounds| rounds.iter().min_by_key(|run| rank(run.1))).collect();
+    let sentences = SENTENCES.iter().filter_map(|(state, words)| {
+        let names: Vec<_> = worst.iter().filter(|run| run.1 == *state).map(|run| run.0.name()).collect();
+        (!names.is_empty()).then(|| format!("With the strategy {}, {words}.", names.join(" or ")))
+    });
+    let cause = "In a race, two requests read the same data, and both sell or charge.";
+    let has_damage = worst.iter().any(|run| run.1 == State::Damage);
+    Story {
+        happened: sentences.collect::<Vec<_>>().join(" "),
+        why: Vec::from_iter(has_damage.then(|| cause.to_owned())),
+        next: Next::new(
+            "To see which protection prevents which damage",
+            &line.for_same_shop().with_switch("quick"),
+        ),
+    }
+}

@@ -1,0 +1,7 @@
+//! The commands of `loadtest`. Each has a function `run`, which takes its flags and returns the exit status.
+
+pub mod compare;
+pub mod race;
+pub mod run;
+pub mod sale;
+pub mod throughput;

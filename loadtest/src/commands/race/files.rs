@@ -1,0 +1,86 @@
+//! The files of the script: the short one that a user edits, and the folder `race` beside it with the modules that it imports.
+
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use kit_output::errln;
+
+use crate::cli::RaceArgs;
+
+const SCRIPT: &str = include_str!("../../../scripts/own-shop.js");
+const MODULES: &[(&str, &str)] = &[
+    ("answer.js", include_str!("../../../scripts/race/answer.js")),
+    ("buyer.js", include_str!("../../../scripts/race/buyer.js")),
+    ("count.js", include_str!("../../../scripts/race/count.js")),
+    ("notes.js", include_str!("../../../scripts/race/notes.js")),
+    ("report.js", include_str!("../../../scripts/race/report.js")),
+    ("run.js", include_str!("../../../scripts/race/run.js")),
+    ("seats.js", include_str!("../../../scripts/race/seats.js")),
+    ("settings.js", include_str!("../../../scripts/race/settings.js")),
+    ("shapes.js", include_str!("../../../scripts/race/shapes.js")),
+    ("text.js", include_str!("../../../scripts/race/text.js")),
+    ("thresholds.js", include_str!("../../../scripts/race/thresholds.js")),
+    ("tickets.js", include_str!("../../../scripts/race/tickets.js")),
+    ("verdict.js", include_str!("../../../scripts/race/verdict.js")),
+];
+
+/// Writes the script and its modules, and overwrites nothing. Several scripts can share the modules.
+pub(super) fn write(script: &Path) -> anyhow::Result<()> {
+    let folder = script.with_file_name("race");
+    for (name, text) in MODULES {
+        ensure!(
+            !differs(&folder.join(name), text),
+            "--init: the folder {} has another {name}; move that folder away",
+            folder.display()
+        );
+    }
+    create(script, SCRIPT)?;
+    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let mut missing = MODULES.iter().filter(|(name, _)| !folder.join(name).exists());
+    missing.try_for_each(|(name, text)| create(&folder.join(name), text))
+}
+
+/// Refuses another k6 script before it buys anything, and one that would ignore a flag. Warns of other rules.
+pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
+    let name = script.display();
+    ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
+    let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
+    let folder = script.with_file_name("race");
+    let has_modules = text.contains("race/run.js");
+    // Earlier releases wrote all code into the one file.
+    ensure!(
+        has_modules || text.contains(super::VERDICT_FILE),
+        "--script: {name} is not from --init; run it with `loadtest run`"
+    );
+    let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
+    let features = [
+        ("a count", args.count.is_some() || args.count_command.is_some(), true),
+        ("--rounds and --reset", super::has_rounds(args), settings.contains(super::ROUND)),
+        ("--seat-field", args.seat_field.is_some(), settings.contains("SEAT_FIELD")),
+    ];
+    for (feature, is_needed, is_in_modules) in features {
+        ensure!(
+            (has_modules && is_in_modules) || !is_needed,
+            "--script: {name} is too old for {feature}; copy its object `shop` into a new file from --init"
+        );
+    }
+    if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
+        errln!(
+            "Warning: {name} does not use the rules of this release, so it may pass a shop that they would not. \
+             Run --init in an empty folder, and copy your object `shop` into the new script."
+        );
+    }
+    Ok(())
+}
+
+/// Whether something else than this text is at the path.
+fn differs(path: &Path, text: &str) -> bool {
+    path.exists() && !fs::read(path).is_ok_and(|found| found == text.as_bytes())
+}
+
+fn create(path: &Path, text: &str) -> anyhow::Result<()> {
+    let written = fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.with_context(|| format!("cannot create {}", path.display()))
+}

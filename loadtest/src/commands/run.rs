@@ -1,0 +1,167 @@
+//! `loadtest run`: runs a k6 script, and ends as k6 does.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, mpsc};
+
+use anyhow::bail;
+use goose::config::GooseConfiguration;
+use goose_k6::{Exit, Failure, Outcome, RunArgs, WebDashboard};
+use kit_output::{errln, out};
+use kit_text::input::without_password;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag;
+use ticketing_types::plural;
+use tokio::runtime::Builder;
+
+use crate::drive_goose::output_filter::Quiet;
+use crate::judge::conclusion::{Check, Conclusion, State};
+use crate::measurements::figures::Figures;
+use crate::report::goose_files::GooseReports;
+use crate::report::reserved_files::{self, Claim, Format, ReportFile};
+
+/// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard output of the
+/// process.
+pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
+    goose_k6::keep_ctrl_c_from_goose();
+    let interrupted = Arc::new(AtomicBool::new(false));
+    for signal in [SIGINT, SIGTERM] {
+        // The second signal does not wait for `teardown`.
+        flag::register_conditional_shutdown(signal, Exit::Interrupted as i32, Arc::clone(&interrupted))?;
+        flag::register(signal, Arc::clone(&interrupted))?;
+    }
+    kit_output::watch_signals()?;
+    name_inherited_url(&args);
+
+    let mut goose = GooseConfiguration::default();
+    goose.report_file = std::mem::take(&mut args.report_file);
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let mut reports = runtime.block_on(GooseReports::take_over(&mut goose))?;
+    let dashboard = WebDashboard::take(&mut args);
+    dashboard.warnings.iter().for_each(|warning| errln!("WARN[0000] {warning}"));
+    reports.files.extend(dashboard.export.map(|path| ReportFile::export(path, Format::Html)));
+    args.records = !reports.files.is_empty();
+    if reports.needs_goose() {
+        args.report_file = goose.report_file;
+    }
+    let script = args.script.file_name().unwrap_or_default().display().to_string();
+    let export = take_export(&mut args);
+    let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
+    let mut outputs = args.out.iter().filter_map(|output| Some(Path::new(output.rsplit_once('=')?.1)));
+    if let Some(path) = outputs.find(|path| files.iter().any(|file| file.path == *path && !file.is_stream()))
+    {
+        bail!("an output and a report would both write to {}: give each its own file", path.display());
+    }
+    // A script that does not exist is a typing error, which must not destroy a report.
+    if args.script != Path::new("-") && !args.script.exists() {
+        files.clear();
+    }
+    let (outcome, claim) = run_script(args, &interrupted, files)?;
+    let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
+    let conclusion = conclude(&outcome, status);
+    // Without a claim, the files cannot be written, and the failure says so.
+    let Some(mut claim) = claim else { return Ok(status) };
+    let written = report(outcome, &script, &conclusion, &reports, &mut claim);
+    claim.settle_error(written).map(|()| status)
+}
+
+/// Runs the script, and prints its summary and its failure.
+fn run_script(
+    args: RunArgs,
+    interrupted: &AtomicBool,
+    mut files: Vec<ReportFile>,
+) -> anyhow::Result<(Outcome, Option<Claim>)> {
+    // The init code may open the report of the previous run as its baseline, so the claim begins after it.
+    let (claimed, claim) = mpsc::channel();
+    let begin = move |opened: &[PathBuf]| {
+        files.iter_mut().for_each(|file| opened.iter().for_each(|path| file.keep_if_it_is(path)));
+        let claim = Claim::begin(files, Exit::Other as u8);
+        let claim = claim.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
+        let _ = claimed.send(claim);
+        Ok(())
+    };
+    // A program may read the JSON that `handleSummary` writes to the standard output.
+    let quiet = Quiet::begin()?;
+    let outcome = goose_k6::run_with(args, None, interrupted, begin);
+    drop(quiet);
+    out!("{}", outcome.summary);
+    if let Some(failure) = &outcome.failure {
+        errln!("loadtest: {}", failure.message);
+    }
+    Ok((outcome, claim.try_recv().ok()))
+}
+
+/// k6 passes a test whose iterations have thrown exceptions, or whose `handleSummary` has not written its files. The exit status
+/// follows k6, and the result says what has happened. k6's summary has no place for that, so it is printed here.
+fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
+    let thrown = outcome.thrown_iterations;
+    let all = plural(outcome.iterations, "iteration");
+    let doubts = [
+        (thrown > 0)
+            .then(|| Check::doubt("iterations", format!("{thrown} of {all} ended with an exception"))),
+        outcome.missing_files.clone().map(|why| Check::doubt("handleSummary", why)),
+    ];
+    let doubts: Vec<_> = doubts.into_iter().flatten().collect();
+    let sentences: String = doubts.iter().map(|doubt| format!("{}. ", doubt.observed)).collect();
+    let mut conclusion = Conclusion::of_script(status, [doubts, checks(outcome)].concat());
+    conclusion.reason.insert_str(0, &sentences);
+    if !sentences.is_empty() {
+        errln!("{}", conclusion.result());
+    }
+    conclusion
+}
+
+/// Writes the reports, and then the export.
+fn report(
+    outcome: Outcome,
+    script: &str,
+    conclusion: &Conclusion,
+    reports: &GooseReports,
+    claim: &mut Claim,
+) -> anyhow::Result<()> {
+    let figures = outcome.recording.as_ref().map(|recording| Figures {
+        title: format!("The k6 script {script}"),
+        settings: format!("The script has run {}.", plural(outcome.iterations, "iteration")),
+        ..Figures::of_script(recording)
+    });
+    let mut contents = reports.render(conclusion, figures.as_ref())?;
+    contents.push(outcome.export.map(|export| reserved_files::with_result(export, conclusion)));
+    claim.write(conclusion, contents)
+}
+
+/// Returns a check for each threshold of a script, and last one for a failure that these do not explain.
+pub(crate) fn checks(outcome: &Outcome) -> Vec<Check> {
+    let thresholds = outcome.thresholds.iter().map(|it| {
+        let verdict = match (it.is_met, it.value) {
+            (false, _) => State::Fail,
+            (true, Some(_)) => State::Pass,
+            // k6 accepts this, but it proves nothing.
+            (true, None) => State::Untested,
+        };
+        Check::threshold(it.rule.clone(), verdict, it.observed.clone(), it.value)
+    });
+    let end = outcome.failure.as_ref().and_then(|failure| match failure.exit {
+        Exit::Thresholds if outcome.thresholds.iter().any(|it| !it.is_met) => None,
+        Exit::Thresholds | Exit::MarkedFailed => Some(Check::end(State::Fail, &failure.message)),
+        _ => Some(Check::end(State::Incomplete, &failure.message)),
+    });
+    thresholds.chain(end).collect()
+}
+
+/// Takes `--summary-export` out of the flags, because the export gets the conclusion.
+fn take_export(args: &mut RunArgs) -> Option<ReportFile> {
+    let path = args.summary_export.take()?;
+    let path = if path == Path::new("stdout") { "/dev/stdout".into() } else { path };
+    let file = ReportFile::export(path, Format::Json);
+    // `--no-summary` creates no export, but it must not leave that of an earlier run either.
+    (args.has_summary() || (file.path.exists() && !file.is_stream())).then_some(file)
+}
+
+/// Most scripts send their load to `BASE_URL`, and the shell may have this variable for another project.
+fn name_inherited_url(args: &RunArgs) {
+    let has_flag = args.env.iter().any(|pair| pair.split('=').next() == Some("BASE_URL"));
+    let url = std::env::var("BASE_URL").unwrap_or_default();
+    if args.include_system_env_vars && !has_flag && !url.is_empty() {
+        errln!("the script gets the environment variable BASE_URL: {}", without_password(&url));
+    }
+}

@@ -1,0 +1,216 @@
+//! Finds out whether a sale has tested the protection of its seats, and that of the money. Pure.
+//!
+//! A shop with seats to spare oversells nothing, and buyers who come one after the other need no lock. So a sale is a test only
+//! if buyers have *competed* for the last seats of an event: at one moment, more of them waited for an answer than seats were left.
+//! In the same way, only two clicks of one buyer that are in the shop at the same moment can be charged twice.
+
+use std::collections::HashMap;
+
+use buyers::{Plan, Record};
+use ticketing_types::plural;
+
+use crate::cli::CommandLine;
+use crate::drive_goose::send_buyers::{is_error, is_sale};
+
+/// Why a sale has tested nothing, and which flags would change that.
+pub(super) struct Advice {
+    pub(super) why: String,
+    flags: Vec<(&'static str, String)>,
+    /// Whether these flags replace the whole load, and not only the seats.
+    replaces_load: bool,
+    is_throttled: bool,
+}
+
+/// Returns the number of events at whose last seats buyers have competed.
+pub(super) fn contested(plan: &Plan, records: &[Record]) -> usize {
+    // The moments of each event: the time, the change of the waiting buyers, and the tickets.
+    let mut events = vec![Vec::new(); plan.events as usize];
+    // A request that was turned away may never have reached the seats, and neither has a repeated one.
+    let has_competed =
+        |it: &&Record| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
+    for record in records.iter().filter(has_competed) {
+        let tickets = i64::from(record.answer.is_completed());
+        events[(record.index % plan.events) as usize]
+            .extend([(record.sent_ms, 1, 0), (record.answered_ms(), -1, tickets)]);
+    }
+    let is_contested = |moments: &mut Vec<(f64, i64, i64)>| {
+        moments.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
+        let mut waiting = 0;
+        let mut left = i64::from(plan.capacity);
+        moments.iter().any(|&(_, arrived, tickets)| {
+            waiting = waiting + arrived;
+            left = left - tickets;
+            left > 0 && waiting > left
+        })
+    };
+    events.iter_mut().map(is_contested).filter(|is| *is).count()
+}
+
+/// Returns the number of buyers who have got a ticket, and whose two clicks were in the shop at the same moment.
+pub(super) fn double_clicks(records: &[Record]) -> usize {
+    let mut first_clicks = HashMap::new();
+    let mut count = 0;
+    // A click that found no seat could not be charged, whatever protects the money.
+    for second in records.iter().filter(|it| !is_error(&it.answer) && !it.answer.is_sold_out()) {
+        let Some(first) = first_clicks.insert(second.index, second) else { continue };
+        let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
+        count += usize::from(overlap && (is_sale(&first.answer) || is_sale(&second.answer)));
+    }
+    count
+}
+
+impl Advice {
+    /// Returns the advice for a sale with so many served buyers. It has several events, because each last seat is one more
+    /// chance for a short race.
+    pub(super) fn of(plan: &Plan, served: i64, users_max: u64, is_throttled: bool) -> Self {
+        let seats = i64::from(plan.events) * i64::from(plan.capacity);
+        if served > seats || served < 4 || users_max <= 1 || is_throttled {
+            return Self::more_rivals(is_throttled);
+        }
+        let events = (served / 4).min(20);
+        let capacity = (served / 2 / events).min(1_000_000);
+        Self {
+            why: format!("{} were enough for all {served} buyers", plural(seats, "seat")),
+            flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],
+            replaces_load: false,
+            is_throttled,
+        }
+    }
+
+    /// Returns a load with many last seats, and enough buyers for each.
+    pub(super) fn more_rivals(is_throttled: bool) -> Self {
+        let flags = [("users", "20"), ("run-time", "5s"), ("events", "20"), ("capacity", "2")];
+        Self {
+            why: "no two buyers wanted a last seat at the same moment".to_owned(),
+            flags: flags.map(|(flag, value)| (flag, value.to_owned())).into(),
+            replaces_load: true,
+            is_throttled,
+        }
+    }
+
+    /// Returns the command of a sale that follows this advice. `line` is that of the sale with this plan.
+    pub(super) fn apply(&self, plan: &Plan, mut line: CommandLine) -> CommandLine {
+        if self.replaces_load {
+            line = line.for_same_shop_with(&["double-clicks"]).with("strategy", plan.strategy);
+            if let Some(strategy) = plan.charge_strategy {
+                line = line.with("charge-strategy", strategy);
+            }
+        }
+        self.flags.iter().fold(line, |line, (flag, value)| line.with(flag, value))
+    }
+
+    /// Returns the reason and the flags in one text, for the check of the audit.
+    pub(super) fn text(&self) -> String {
+        let change = match (self.replaces_load, self.is_throttled) {
+            (false, _) => "offer fewer seats",
+            (true, false) => "replace your flags or your script for the load by these",
+            (true, true) => {
+                "leave out --throttle-requests, and replace your flags or your script for the load by these"
+            }
+        };
+        let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
+        format!("{}. To test the protection, {change}: {}", self.why, flags.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use buyers::{Answer, RunId};
+    use rand::rngs::StdRng;
+    use rand::seq::SliceRandom as _;
+    use rand::{RngExt as _, SeedableRng as _};
+    use ticketing_types::Strategy;
+
+    use super::*;
+
+    /// How the buyers of one event arrive.
+    #[derive(Debug, Clone, Copy, PartialEq)]
+    enum Story {
+        OneByOne,
+        PairWithSeatsForBoth,
+        PairAtTheLastSeat,
+        PairAfterTheLastSeat,
+        RivalIsTurnedAway,
+        RivalIsASecondClick,
+    }
+
+    #[test]
+    fn a_double_click_is_a_test_only_if_both_clicks_were_in_the_shop_at_once_and_one_got_a_ticket() {
+        let plan = Plan::new(RunId::named("a"), Strategy::Raft);
+        let answer =
+            |status, slug| Answer::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes());
+        let [sale, sold_out, waits, busy] = [
+            answer(201, ""),
+            answer(409, "sold-out"),
+            answer(409, "purchase-in-progress"),
+            answer(503, "busy"),
+        ];
+        for (answers, second_buyer, second_sent_ms, tested) in [
+            ([&sale, &sale], 0, 9, 1),
+            ([&waits, &sale], 0, 0, 1),
+            ([&sale, &sale], 0, 10, 0),
+            ([&sale, &sale], 1, 0, 0),
+            ([&sale, &busy], 0, 0, 0),
+            ([&sale, &sold_out], 0, 0, 0),
+            ([&sold_out, &waits], 0, 0, 0),
+        ] {
+            let record = |buyer, sent_ms, answer: &Answer| {
+                let [sent, latency] = [sent_ms, 10].map(Duration::from_millis);
+                Record::new(&plan.burst_order(buyer), 0, sent, latency, answer.clone())
+            };
+            let records = [record(0, 0, answers[0]), record(second_buyer, second_sent_ms, answers[1])];
+            assert_eq!(double_clicks(&records), tested, "{records:?}");
+        }
+    }
+
+    #[test]
+    fn only_more_buyers_at_once_than_seats_left_have_competed() {
+        use Story::*;
+        for seed in 0..300 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let (events, capacity) = (random.random_range(1..5), random.random_range(2..9));
+            let plan = Plan { events, capacity, ..Plan::new(RunId::named("a"), Strategy::Raft) };
+            let stories = [
+                OneByOne,
+                PairWithSeatsForBoth,
+                PairAtTheLastSeat,
+                PairAfterTheLastSeat,
+                RivalIsTurnedAway,
+                RivalIsASecondClick,
+            ];
+            let stories: Vec<_> = (0..events).map(|_| stories[random.random_range(0..6)]).collect();
+            let mut records = Vec::new();
+            // All events sell at the same times, so buyers of different events always overlap.
+            for (event, &story) in (0..).zip(&stories) {
+                let early = match story {
+                    OneByOne => u32::MAX,
+                    PairWithSeatsForBoth => random.random_range(1..capacity),
+                    PairAtTheLastSeat | RivalIsTurnedAway | RivalIsASecondClick => capacity,
+                    PairAfterTheLastSeat => capacity + 1,
+                };
+                for n in 0..capacity + 2 {
+                    let answer = match story {
+                        _ if n < capacity => Answer::parse(201, false, None, b"{}"),
+                        RivalIsTurnedAway if n == early => Answer::parse(503, false, Some(1), b"{}"),
+                        RivalIsASecondClick if n == early => Answer::parse(201, true, None, b"{}"),
+                        _ => Answer::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
+                    };
+                    let sent = u64::from(n) * 10 - if n == early { random.random_range(1..=10) } else { 0 };
+                    let [sent, latency] = [sent, 10].map(Duration::from_millis);
+                    records.push(Record::new(
+                        &plan.burst_order(n * events + event),
+                        0,
+                        sent,
+                        latency,
+                        answer,
+                    ));
+                }
+            }
+            records.shuffle(&mut random);
+            let expected = stories.iter().filter(|story| **story == PairAtTheLastSeat).count();
+            assert_eq!(contested(&plan, &records), expected, "seed {seed}: {stories:?}");
+        }
+    }
+}

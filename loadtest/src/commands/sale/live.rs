@@ -1,0 +1,261 @@
+//! [`Live`]: shows a sale on the standard error while it runs. A terminal gets a few lines that change, and a log gets a line
+//! every few seconds.
+//!
+//! Between two drawings, the cursor waits on an empty line above the others. It stays there when the terminal is resized,
+//! however the lines below are wrapped, so the next drawing only has to erase the rest of the screen. A warning appears on
+//! that empty line, and stays.
+
+use std::time::Duration;
+
+use buyers::Answer;
+use buyers::stats::Percentiles;
+use console::{Term, style, truncate_str};
+use goose::config::GooseConfiguration;
+use kit_output::errln;
+use ticketing_types::plural;
+
+use super::schedule::Schedule;
+use super::selling::Selling;
+use super::tally::Tally;
+use crate::drive_goose::send_buyers::is_sale;
+use crate::measurements::figures::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
+
+const DRAW_EVERY: Duration = Duration::from_millis(200);
+const LOG_EVERY_S: u64 = 5;
+/// The speed and the response times are those of the last seconds.
+const RECENT_S: f64 = 3.0;
+
+const LOG_NOTE: &str =
+    "the next lines are counted from the answers; the shop's records are counted at the end";
+
+/// The lines, the empty one above them, and one for the command.
+const ROWS_NEEDED: u16 = 12;
+const ERASE_BELOW: &str = "\r\x1b[J";
+/// A line that wraps during a resize would move the cursor.
+const WRAP_OFF_AND_ON: [&str; 2] = ["\x1b[?7l", "\x1b[?7h"];
+
+pub(super) struct Live<'a> {
+    sale: &'a Selling,
+    schedule: &'a Schedule,
+    terminal: Option<Term>,
+    is_quiet: bool,
+    is_drawn: bool,
+    tally: Tally,
+}
+
+/// The sale at one moment.
+struct Now {
+    elapsed: Duration,
+    users: usize,
+    per_s: f64,
+    ticket_ms: Option<Percentiles>,
+    sold_out_ms: Option<Percentiles>,
+}
+
+impl<'a> Live<'a> {
+    /// Call it before the outputs are redirected for goose: it looks at the real one.
+    pub(super) fn new(sale: &'a Selling, config: &GooseConfiguration, schedule: &'a Schedule) -> Self {
+        // The library looks at the terminal and at NO_COLOR only once.
+        console::colors_enabled_stderr();
+        let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stderr());
+        let can_draw = terminal.is_term() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
+        // With these options, goose prints its tables during the sale.
+        let is_alone = config.running_metrics.is_none() && !config.no_autostart;
+        let terminal = (can_draw && is_alone).then_some(terminal);
+        Self {
+            sale,
+            schedule,
+            terminal,
+            is_quiet: config.quiet > 0,
+            is_drawn: false,
+            tally: Tally::new(&sale.plan),
+        }
+    }
+
+    /// Shows the sale until `selling` has ended.
+    pub(super) async fn during<T>(&mut self, selling: impl Future<Output = T>) -> T {
+        if self.is_quiet {
+            return selling.await;
+        }
+        let result = tokio::select! {
+            result = selling => result,
+            never = self.show() => never,
+        };
+        if let Some(now) = self.now().filter(|_| self.is_drawn) {
+            self.draw(&now, "The sale has ended. Counting the tickets in the shop's records.");
+        }
+        result
+    }
+
+    async fn show<T>(&mut self) -> T {
+        let mut logged = None;
+        loop {
+            tokio::time::sleep(DRAW_EVERY).await;
+            let Some(now) = self.now() else { continue };
+            if self.terminal.as_ref().is_some_and(|terminal| terminal.size().0 >= ROWS_NEEDED) {
+                self.draw(&now, "Counted from the answers so far. Ctrl-C ends the sale early.");
+                continue;
+            }
+            self.erase();
+            let period = now.elapsed.as_secs() / LOG_EVERY_S;
+            match logged.replace(period) {
+                None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.arrival()),
+                Some(last) if last < period => errln!("{}", self.line(&now)),
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Counts the new answers. Returns `None` before the first request.
+    fn now(&mut self) -> Option<Now> {
+        let elapsed = self.sale.purchases.elapsed()?;
+        let users = self.sale.users();
+        let records = self.sale.purchases.records();
+        records.iter().skip(self.tally.answers).for_each(|record| self.tally.add(record));
+        let recent_s = elapsed.as_secs_f64().min(RECENT_S);
+        let since_ms = (elapsed.as_secs_f64() - recent_s) * 1000.0;
+        let recent = &records[records.partition_point(|record| record.answered_ms() < since_ms)..];
+        let times_of = |is_wanted: fn(&Answer) -> bool| {
+            let times: Vec<_> =
+                recent.iter().filter(|it| is_wanted(&it.answer)).map(|it| it.latency_ms).collect();
+            (!times.is_empty()).then(|| Percentiles::of(times))
+        };
+        let per_s = recent.len() as f64 / recent_s.max(1.0);
+        Some(Now {
+            elapsed,
+            users,
+            per_s,
+            ticket_ms: times_of(is_sale),
+            sold_out_ms: times_of(Answer::is_sold_out),
+        })
+    }
+
+    fn line(&self, now: &Now) -> String {
+        let Tally { tickets, oversold, double_charged, errors, .. } = self.tally;
+        let cards = if self.sale.double_clicks > 0 {
+            format!("{double_charged} charged twice, ")
+        } else {
+            String::new()
+        };
+        let median = |name, ms: Option<Percentiles>| {
+            ms.map(|ms| format!("median {name} {} ms, ", time(ms.p50))).unwrap_or_default()
+        };
+        let medians = median(TIME_TO_TICKET, now.ticket_ms) + &median(TIME_TO_SOLD_OUT, now.sold_out_ms);
+        format!(
+            "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} purchases/s, {medians}{}",
+            self.time(now),
+            plural(now.users, "buyer"),
+            plural(tickets, "ticket"),
+            plural(self.tally.seats(), "seat"),
+            now.per_s,
+            plural(errors, "error")
+        )
+    }
+
+    fn draw(&mut self, now: &Now, note: &str) {
+        let Some(columns) = self.terminal.as_ref().map(|terminal| usize::from(terminal.size().1)) else {
+            return;
+        };
+        let lines = self.lines(now, columns).into_iter().chain([style(note).for_stderr().dim().to_string()]);
+        let lines: Vec<_> =
+            lines.map(|line| format!("\n\x1b[K{}", truncate_str(&line, columns, "…"))).collect();
+        let [wrap_off, wrap_on] = WRAP_OFF_AND_ON;
+        // Each line erases only itself, or the screen would flicker.
+        let text = lines.concat();
+        let count = lines.len();
+        kit_output::stderr().print(format_args!("{wrap_off}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{wrap_on}"));
+        self.is_drawn = true;
+    }
+
+    fn lines(&self, now: &Now, columns: usize) -> Vec<String> {
+        let Tally { tickets, oversold, double_charged, errors, last_error, .. } = &self.tally;
+        let seats = self.tally.seats();
+        let alarm = |text: String, is_bad: bool| {
+            if is_bad { style(text).for_stderr().red().bold().to_string() } else { text }
+        };
+        let seats_text = plural(seats, "seat");
+        // The bar keeps its length while the number beside it grows.
+        let room = columns.saturating_sub(LABEL_WIDTH + 2 * seats_text.len() + 4).min(70);
+        let count = alarm(format!("{tickets} for {seats_text}"), *oversold > 0);
+        let times = |ms: Option<Percentiles>| match ms {
+            Some(ms) => format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)),
+            None => format!("no such answer in the last {RECENT_S} s"),
+        };
+        let last_error = last_error.as_ref().map(|label| format!(", the last: {}", label.escape_debug()));
+        let mut rows = vec![
+            ("time", self.time(now) + &self.arrival()),
+            ("buyers", now.users.to_string()),
+            ("tickets", bar(*tickets, seats, room) + &count),
+            ("oversold", alarm(oversold.to_string(), *oversold > 0)),
+        ];
+        if self.sale.double_clicks > 0 {
+            rows.push(("charged twice", alarm(plural(double_charged, "card"), *double_charged > 0)));
+        }
+        rows.extend([
+            ("purchases", format!("{:.0} per second", now.per_s)),
+            (TIME_TO_TICKET, times(now.ticket_ms)),
+            (TIME_TO_SOLD_OUT, times(now.sold_out_ms)),
+            ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
+        ]);
+        rows.iter().map(|(label, text)| format!("{label:LABEL_WIDTH$}{text}")).collect()
+    }
+
+    fn time(&self, now: &Now) -> String {
+        let planned = self.schedule.time.map(|time| format!(" of {:.0} s", time.as_secs_f64().ceil()));
+        format!("{} s{}", now.elapsed.as_secs(), planned.unwrap_or_default())
+    }
+
+    /// Explains why the sale takes longer than its `--run-time`.
+    fn arrival(&self) -> String {
+        match self.schedule.arrival.as_secs_f64().ceil() {
+            0.0 => String::new(),
+            seconds => format!(" (the buyers arrive during the first {seconds} s)"),
+        }
+    }
+
+    fn erase(&mut self) {
+        if std::mem::take(&mut self.is_drawn) {
+            kit_output::stderr().print(ERASE_BELOW);
+        }
+    }
+}
+
+impl Drop for Live<'_> {
+    fn drop(&mut self) {
+        self.erase();
+    }
+}
+
+/// Draws the tickets, and a mark at the number of seats. The mark moves left if the tickets beyond it need more room.
+fn bar(tickets: u64, seats: u64, width: usize) -> String {
+    const WIDTH_MIN: usize = 10;
+    if width < WIDTH_MIN {
+        return String::new();
+    }
+    let cells = width as u64 - 2;
+    let scale = (seats as f64 * 1.25).max(tickets as f64);
+    let mark = ((seats as f64 / scale * cells as f64) as u64).clamp(1, cells - 1);
+    // The bar reaches the mark only with the last seat, and passes it with the first ticket too many.
+    let sold = tickets.min(seats) * mark / seats;
+    let beyond = (tickets.saturating_sub(seats) * mark).div_ceil(seats).min(cells - mark);
+    let part = |sign: &str, count: u64| style(sign.repeat(count as usize)).for_stderr();
+    let free = part("░", mark - sold).dim();
+    let rest = part(" ", cells - mark - beyond);
+    format!("{}{free}│{}{rest} ", part("█", sold).green(), part("█", beyond).red())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bar_passes_its_mark_exactly_when_there_are_more_tickets_than_seats() {
+        let shown = |tickets, seats| console::strip_ansi_codes(&bar(tickets, seats, 12)).into_owned();
+        assert_eq!(shown(0, 500), "░░░░░░░░│   ");
+        assert_eq!(shown(499, 500), "███████░│   ");
+        assert_eq!(shown(500, 500), "████████│   ");
+        assert_eq!(shown(501, 500), "████████│█  ");
+        assert_eq!(shown(1000, 500), "█████│█████ ");
+        assert_eq!(shown(1000, 1), "█│█████████ ");
+    }
+}

@@ -1,0 +1,323 @@
+//! `loadtest sale`: buyers who arrive steadily and buy tickets of many events, sent by [goose](https://book.goose.rs).
+//!
+//! Each virtual user buys a ticket, pauses, and returns as another buyer. A share of the buyers can click twice. After the sale come the audit of all events and the
+//! conclusion. The reports are written last, so that they have both.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `live` | shows the sale while it runs |
+//! | `selling` | the sale in progress |
+//! | `buyers` | chooses the event of each buyer |
+//! | `contest` | decides whether the sale has tested anything |
+//! | `story` | says in plain words what the sale has shown |
+//! | `schedule`, `signals`, `tally` | the users over time, Ctrl-C, and the counts from the answers |
+//! | `transaction_time` | reports the time of each purchase to goose |
+
+mod buyers;
+mod contest;
+mod live;
+mod schedule;
+mod selling;
+mod signals;
+mod story;
+mod tally;
+mod toml_script;
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use ::buyers::{
+    Answer, Evidence, Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round,
+};
+use anyhow::{Context as _, anyhow, bail, ensure};
+use goose::config::GooseConfiguration;
+use goose::prelude::*;
+use goose::test_plan::TestPlanStepAction;
+use kit_output::{errln, out};
+use service_kit::input::without_password;
+use ticketing_types::plural;
+
+use self::contest::Advice;
+use self::live::Live;
+use self::schedule::Schedule;
+use self::selling::Selling;
+use self::signals::Signals;
+use self::story::Facts;
+use self::toml_script::Script;
+use crate::cli::SaleArgs;
+use crate::cli::parse;
+use crate::drive_goose::output_filter::Quiet;
+use crate::drive_goose::send_buyers;
+use crate::judge::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::judge::threshold::Threshold;
+use crate::measurements::figures::{Figures, LABEL_WIDTH, Tickets, Times};
+use crate::measurements::traffic::Stock;
+use crate::report;
+use crate::report::Profiles;
+use crate::report::goose_files::{GooseReports, Tables};
+use crate::report::reserved_files::Claim;
+use crate::target::Target;
+
+const CUT_SHORT: &str = "the sale was stopped before its end";
+
+/// The checked flags and script of a sale.
+struct Settings {
+    config: GooseConfiguration,
+    schedule: Schedule,
+    plan: Plan,
+    /// In percent of the buyers.
+    double_clicks: u32,
+    thresholds: Vec<Threshold>,
+}
+
+/// A sale after its audit.
+struct Ended {
+    metrics: GooseMetrics,
+    figures: Figures,
+    audit: StrategyReport,
+    profiles: Profiles,
+    conclusion: Conclusion,
+}
+
+/// Runs the sale and the audit, and returns the exit status.
+pub async fn run(args: SaleArgs) -> anyhow::Result<u8> {
+    let signals = Signals::watch().context("cannot watch for signals")?;
+    let begun = Arc::new(AtomicU32::new(0));
+    // Dropping the sale stops the shop that it started.
+    tokio::select! {
+        biased;
+        () = signals.interruption(&begun) => bail!("interrupted"),
+        status = check_and_sell(args, Arc::clone(&begun)) => status,
+    }
+}
+
+async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result<u8> {
+    let goose = &args.goose;
+    // With these options goose sends no buyer, so it needs no shop.
+    if goose.list || goose.scenarios_list || goose.version {
+        let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
+        return send_buyers::run(args.goose, selling::scenario(nothing)).await.map(|_| 0);
+    }
+    if let Some(source) = &goose.render_report {
+        return GooseReports::render_again(goose.clone(), Path::new(source)).await.map(|()| 0);
+    }
+    // A wrong flag changes no report, and neither does the name of a script that does not exist. An error in a script does.
+    let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
+        Err(error) if args.script.as_deref().is_some_and(Path::exists) => (None, Err(error)),
+        script => (script?, Ok(())),
+    };
+    let mut settings = settings(&args, script)?;
+    let reports = GooseReports::take_over(&mut settings.config).await?;
+    let mut claim = Claim::begin(reports.files.clone(), EXIT_INCOMPLETE)?;
+    claim.settle_error(readable)?;
+    let status = async {
+        let ended = sell_and_audit(&args, settings, begun).await?;
+        let conclusion = &ended.conclusion;
+        out!("{}", text(&args, &ended));
+        claim.write(conclusion, reports.render(conclusion, Some(&ended.figures))?)?;
+        reports.files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
+        // In a terminal, the story has just said so.
+        if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
+            errln!("loadtest: {CUT_SHORT}");
+        }
+        out!("\n{}", conclusion.text());
+        Ok(conclusion.status())
+    }
+    .await;
+    claim.settle_error(status)
+}
+
+fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
+    let mut config = schedule::apply(args.goose.clone(), script.as_ref())?;
+    // A missed threshold does not end the sale, so that the audit sees all of it.
+    config.no_threshold_abort = true;
+    // A flag replaces the value of the script, and that replaces the default of the flag.
+    let events = script.as_ref().and_then(|script| script.events).filter(|_| !args.given.events);
+    let capacity = script.as_ref().and_then(|script| script.capacity).filter(|_| !args.given.capacity);
+    let mut plan = Plan {
+        charge_strategy: args.charge_strategy.or(script.as_ref().and_then(|script| script.charge_strategy)),
+        events: events.map_or(args.events, |count| count.0),
+        capacity: capacity.map_or(args.capacity, |count| count.0),
+        storm: None,
+        ..Plan::new(RunId::fresh(), args.strategy)
+    };
+    if let Some(time) = config.timeout.take() {
+        plan.request_timeout = parse::seconds(&time).map_err(|why| anyhow!("--timeout {time}: {why}"))?;
+        ensure!(!plan.request_timeout.is_zero(), "--timeout must be longer than 0 seconds");
+    }
+    let of_script = script.as_ref().and_then(|script| script.double_clicks).map(|share| share.0);
+    let double_clicks = args.double_clicks.or(of_script).unwrap_or(0);
+    let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
+    for rule in config.threshold {
+        thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
+    }
+    config.threshold = thresholds.iter().filter_map(Threshold::rule_of_goose).collect();
+    Ok(Settings { schedule: Schedule::of(&config)?, config, plan, double_clicks, thresholds })
+}
+
+async fn sell_and_audit(args: &SaleArgs, settings: Settings, begun: Arc<AtomicU32>) -> anyhow::Result<Ended> {
+    let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
+    let mut shop = args.shop.clone();
+    shop.target = shop.target.or(config.host.take());
+    let target = Target::open(&shop).await?;
+    let profiles = Profiles::with_shop(target.profile().await);
+    let host = without_password(target.shop.base());
+    config.host = Some(host.clone());
+    let is_throttled = config.throttle_requests.is_some_and(|per_s| per_s > 0);
+    announce_dashboard(&mut config)?;
+
+    // 1. Sell, and let the shop audit its events.
+    let sale = Arc::new(Selling::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
+    let mut live = Live::new(&sale, &config, &schedule);
+    let (mut metrics, mut figures) = Default::default();
+    let send_buyers = async || {
+        metrics = live.during(run_goose(config, &sale)).await?;
+        figures = Figures { course: sale.course(), ..Figures::of_goose(&metrics, sale.seconds()) };
+        let burst = sale.purchases.finish();
+        ensure!(!burst.records.is_empty(), "no buyer has got an answer");
+        Ok(burst)
+    };
+    let evidence = round::play(&target.shop, &plan, &Progress::default(), send_buyers).await?;
+    let report = judge::round(&evidence);
+    let tickets = tickets(&evidence, &report);
+
+    // 2. Describe the sale.
+    figures.title = format!("A sale with the strategy {}", plan.strategy);
+    figures.settings = format!(
+        "{} with {}{}, charge strategy {}, {}. {profiles}",
+        plural(plan.events, "event"),
+        plural(plan.capacity, "seat"),
+        if plan.events > 1 { " each" } else { "" },
+        report.charge_strategy.unwrap_or(plan.charge_strategy()),
+        target.name
+    );
+    figures.hosts = vec![host];
+    figures.tickets = Some(tickets);
+
+    // 3. Judge it.
+    let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
+    let advice = Advice::of(&plan, report.buyers - report.unserved, schedule.users_max, is_throttled);
+    let audit = judge_audit(report.clone(), &tickets, &advice);
+    let verdict = State::from(audit.verdict);
+    let mut checks = Vec::new();
+    for threshold in &thresholds {
+        let check = threshold.check(&metrics.thresholds, &report, &figures);
+        checks.push(if is_cut_short { threshold.when_cut_short(check) } else { check });
+    }
+    checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
+    checks.extend(is_cut_short.then(|| Check::end(State::Incomplete, CUT_SHORT)));
+    let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
+
+    // 4. Say what has happened.
+    let uncounted = evidence.audits.iter().flatten().map(|audit| Stock::of(audit).too_many).sum();
+    let facts = Facts {
+        plan: &plan,
+        report: &report,
+        tickets: &tickets,
+        verdict,
+        uncounted,
+        is_cut_short,
+        advice: &advice,
+    };
+    let conclusion = conclusion.with_story(facts.story(args.typed.line_of("sale")));
+    Ok(Ended { metrics, figures, audit, profiles, conclusion })
+}
+
+/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass needs a contest for a last seat.
+fn judge_audit(report: RoundReport, tickets: &Tickets, advice: &Advice) -> StrategyReport {
+    let mut audit = judge::strategy(report.strategy, vec![report]);
+    if audit.verdict != StrategyVerdict::RaceNotReproduced {
+        // A sale has one round.
+        audit.reason = audit.rounds[0].reason.clone();
+    }
+    let is_clean = matches!(audit.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
+    if is_clean && tickets.contested == 0 {
+        audit.verdict = StrategyVerdict::RaceNotReproduced;
+        audit.reason = advice.text();
+    }
+    audit
+}
+
+/// Prints the address of the dashboard. If its port were in use, that address would show another program.
+fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
+    if config.dashboard {
+        let host = config.dashboard_host.as_deref().unwrap_or("127.0.0.1").trim_matches(['[', ']']);
+        let port = config.dashboard_port.unwrap_or(5118);
+        let address = TcpListener::bind((host, port)).and_then(|listener| listener.local_addr());
+        let address = address.with_context(|| {
+            format!(
+                "the dashboard cannot use the port {port} of {host}; choose another one with --dashboard-port"
+            )
+        })?;
+        config.dashboard_port = Some(address.port());
+        errln!("the dashboard is at http://{address}");
+    }
+    Ok(())
+}
+
+/// Runs goose. It prints its tables itself only if an option asks for them before the end.
+async fn run_goose(config: GooseConfiguration, sale: &Arc<Selling>) -> anyhow::Result<GooseMetrics> {
+    let prints = prints_tables_itself(&config);
+    let seen = Arc::clone(sale);
+    let mut tables = Tables::default();
+    let _quiet = Quiet::except(move |line| {
+        (prints && !line.contains("users launched")).then(|| tables.correct(line, || seen.seconds()))
+    })?;
+    send_buyers::run(config, sale.scenario()).await
+}
+
+fn prints_tables_itself(config: &GooseConfiguration) -> bool {
+    config.running_metrics.is_some() || config.no_autostart
+}
+
+fn tickets(Evidence { plan, burst, .. }: &Evidence, report: &RoundReport) -> Tickets {
+    let times_of = |is_wanted: fn(&Answer) -> bool| {
+        let wanted = burst.records.iter().filter(|record| is_wanted(&record.answer));
+        Times::of(wanted.map(|record| record.latency_ms).collect())
+    };
+    Tickets {
+        events: plan.events,
+        seats: report.capacity,
+        sold: report.is_counted().then_some(report.sold),
+        oversold: report.is_counted().then_some(report.oversold),
+        sold_out: report.sold_out,
+        contested: contest::contested(plan, &burst.records),
+        double_clicks: contest::double_clicks(&burst.records),
+        double_charged: report.is_counted().then_some(report.double_charged),
+        ticket_ms: times_of(send_buyers::is_sale),
+        sold_out_ms: times_of(Answer::is_sold_out),
+    }
+}
+
+/// Returns what is printed before the thresholds and the result. Without the details, it fits on one screen.
+fn text(args: &SaleArgs, ended: &Ended) -> String {
+    let has_details = args.details || !kit_output::stdout().is_terminal();
+    let mut text = if has_details { details(&args.goose, ended) } else { String::new() };
+    text += &format!("\n{}\n", ended.conclusion.story_text());
+    for (name, figure) in ended.figures.lines() {
+        text += &report::wrap(&format!("{name:LABEL_WIDTH$}{figure}"), LABEL_WIDTH);
+    }
+    if ended.profiles.is_slow_shop() {
+        text += "The shop is a debug build, so these times are longer than those of a release.\n";
+    }
+    text
+}
+
+/// Returns the tables of goose, the settings, and all counts of the audit.
+fn details(goose: &GooseConfiguration, Ended { metrics, figures, audit, .. }: &Ended) -> String {
+    let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
+    let tables = if has_tables { Tables::of(metrics, figures.seconds) } else { String::new() };
+    let contests = figures.tickets.map(|Tickets { contested, events, .. }| {
+        format!(" Buyers have competed for the last seat of {contested} of {}.", plural(events, "event"))
+    });
+    let settings = report::wrap(&(figures.settings.clone() + &contests.unwrap_or_default()), 0);
+    format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
+}
+
+/// Whether Ctrl-C or a controller has stopped the sale. With `--iterations`, goose calls the regular end "canceling", too.
+fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
+    let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
+    goose::is_killswitch_triggered() || planned_buyers.map_or(is_canceled, |planned| buyers < planned)
+}

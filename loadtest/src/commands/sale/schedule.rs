@@ -1,0 +1,166 @@
+//! Decides how many virtual users of a sale buy, and when.
+//!
+//! The schedule comes from `--test-plan`, from the stages of a script, or from `--users` and the times beside it. Without any
+//! of them, 50 users buy for 30 seconds.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, ensure};
+use goose::config::GooseConfiguration;
+use serde_json::json;
+
+use super::toml_script::{Script, USERS_MAX};
+use crate::cli::parse;
+
+/// Most users that all steps start together. goose prepares each of them before the sale.
+const STARTS_MAX: u64 = 50_000;
+
+/// The users at the end of each step, and its milliseconds.
+type Steps = Vec<(u64, u64)>;
+
+/// What the options of goose plan.
+pub(super) struct Schedule {
+    pub(super) users_max: u64,
+    /// `None` if the sale ends after its iterations, or never.
+    pub(super) time: Option<Duration>,
+    /// The time at the beginning in which the users start.
+    pub(super) arrival: Duration,
+    /// All buyers, if the sale ends after its iterations.
+    pub(super) buyers: Option<usize>,
+}
+
+impl Schedule {
+    /// Reads options that [`apply`] has returned.
+    pub(super) fn of(config: &GooseConfiguration) -> anyhow::Result<Self> {
+        if let Some(steps) = test_plan(config)? {
+            let users_max = steps.iter().map(|step| step.0).max().unwrap_or(0);
+            let time = Duration::from_millis(steps.iter().map(|step| step.1).sum());
+            let ends = steps.last().is_some_and(|step| step.0 == 0);
+            let first = steps.first().filter(|step| step.0 > 0);
+            let arrival = Duration::from_millis(first.map_or(0, |step| step.1));
+            return Ok(Self { users_max, time: ends.then_some(time), arrival, buyers: None });
+        }
+        let users = config.users.unwrap_or(0);
+        let number = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|it| *it > 0.0);
+        let ramp_s =
+            |time, rate| number(time).or(number(rate).map(|rate| users as f64 / rate)).unwrap_or(0.0);
+        let arrival_s = ramp_s(&config.increase_time, &config.increase_rate);
+        let ramps_s = arrival_s + ramp_s(&config.decrease_time, &config.decrease_rate);
+        Ok(Self {
+            users_max: users as u64,
+            time: number(&config.run_time)
+                .and_then(|run_s| Duration::try_from_secs_f64(run_s + ramps_s).ok()),
+            arrival: Duration::try_from_secs_f64(arrival_s).unwrap_or_default(),
+            buyers: config.iterations.filter(|&n| n > 0).map(|n| n.saturating_mul(users)),
+        })
+    }
+}
+
+/// Returns the options of goose with the schedule.
+pub(super) fn apply(
+    mut config: GooseConfiguration,
+    script: Option<&Script>,
+) -> anyhow::Result<GooseConfiguration> {
+    ensure!(
+        script.is_none() || config.users.is_none(),
+        "the stages of the script set the users: leave out --users"
+    );
+    let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
+        Some(steps) => Some(steps),
+        None => ramp(&mut config)?,
+    };
+    let mut running = 0;
+    let mut starts = 0;
+    for users in steps.iter().flatten().map(|step| step.0).chain(config.users.map(|users| users as u64)) {
+        ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
+        starts += users.saturating_sub(running);
+        running = users;
+    }
+    ensure!(starts <= STARTS_MAX, "all stages together start {starts} users: at most {STARTS_MAX}");
+    let mut fields = serde_json::to_value(config)?;
+    fields["test_plan"] = steps.map(|steps| json!({ "steps": steps, "current": 0 })).into();
+    Ok(serde_json::from_value(fields)?)
+}
+
+/// The test plan is a private field of goose, so it is read and written as JSON.
+fn test_plan(config: &GooseConfiguration) -> serde_json::Result<Option<Steps>> {
+    serde_json::from_value(serde_json::to_value(config)?["test_plan"]["steps"].take())
+}
+
+/// Completes `--users` and the times beside it. These options of goose count whole seconds: if a time has a fraction,
+/// returns steps that replace them.
+fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
+    let users = *config.users.get_or_insert(50) as u64;
+    if config.iterations.is_none() {
+        config.run_time.get_or_insert_with(|| "30s".to_owned());
+    }
+    if config.increase_time.is_none() {
+        config.increase_rate.get_or_insert_with(|| "10".to_owned());
+    }
+    let take = |flag: &str, text: &mut Option<String>| {
+        text.take()
+            .map(|text| parse::seconds(&text).map_err(|why| anyhow!("{flag} {text}: {why}")))
+            .transpose()
+    };
+    let times = [
+        take("--increase-time", &mut config.increase_time)?,
+        take("--run-time", &mut config.run_time)?,
+        take("--decrease-time", &mut config.decrease_time)?,
+    ];
+    if times.iter().flatten().all(|time| time.subsec_nanos() == 0) {
+        [config.increase_time, config.run_time, config.decrease_time] =
+            times.map(|time| time.map(|time| time.as_secs().to_string()));
+        // Otherwise the thresholds would not see the errors that happen while the users arrive.
+        config.no_reset_metrics |= config.iterations.is_none();
+        return Ok(None);
+    }
+    ensure!(config.iterations.is_none(), "with --iterations, times are whole seconds");
+    let step_ms = |time: Option<Duration>, rate: Option<String>| {
+        let Some(rate) = rate else { return Ok(time.unwrap_or_default().as_millis() as u64) };
+        ensure!(
+            time.is_none(),
+            "users increase or decrease at a rate or in a time: give only one of the two"
+        );
+        let per_s = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
+        Ok((users as f64 * 1000.0 / per_s.context("a rate is a number of users per second, above 0")?) as u64)
+    };
+    config.users = None;
+    config.no_reset_metrics = false;
+    let [increase, run, decrease] = times;
+    Ok(Some(vec![
+        (users, step_ms(increase, config.increase_rate.take())?),
+        (users, step_ms(run, None)?),
+        (0, step_ms(decrease, config.decrease_rate.take())?),
+    ]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::SaleArgs;
+
+    #[test]
+    fn the_planned_time_includes_the_ramps() {
+        for (words, users, ms) in [
+            ("sale", 50, Some(35_000)),
+            ("sale --users 4 --increase-time 2 --run-time 1m --decrease-rate 2", 4, Some(64_000)),
+            ("sale --test-plan 9,500ms;5,1s;0,0", 9, Some(1500)),
+            ("sale --test-plan 9,1s", 9, None),
+            ("sale --users 3 --iterations 2", 3, None),
+        ] {
+            let config = apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
+            let Schedule { users_max, time, .. } = Schedule::of(&config).unwrap();
+            assert_eq!((users_max, time), (users, ms.map(Duration::from_millis)), "{words}");
+        }
+    }
+
+    #[test]
+    fn the_times_of_goose_may_have_fractions() {
+        let config =
+            |words: &str| apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
+        assert_eq!(config("sale --run-time 1.5m").run_time.as_deref(), Some("90"));
+        for words in ["sale --users 5 --run-time 1.5s", "sale --test-plan 5,500ms;5,1.5s;0,0"] {
+            assert_eq!(test_plan(&config(words)).unwrap().unwrap(), [(5, 500), (5, 1500), (0, 0)], "{words}");
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! [`Selling`]: a sale in progress. Its users buy through it, and the live lines and the figures read it.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use buyers::{Answer, Plan, Record, Shop};
+use goose::config::GooseConfiguration;
+use goose::prelude::*;
+
+use super::buyers::Buyers;
+use super::tally::Tally;
+use crate::drive_goose::send_buyers::{Purchases, is_error, is_sale};
+use crate::drive_goose::transaction_time;
+use crate::measurements::figures::{Course, Sample};
+
+/// Between the purchases of a user.
+const PAUSE: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1500)];
+
+pub(super) struct Selling {
+    pub(super) plan: Plan,
+    pub(super) purchases: Purchases,
+    /// The share of the buyers who click twice, in percent.
+    pub(super) double_clicks: u32,
+    buyers: Buyers,
+    /// Whether goose wants the time of each transaction.
+    is_timed: bool,
+    /// Counts the buyers who have begun.
+    begun: Arc<AtomicU32>,
+    users: Mutex<Users>,
+}
+
+#[derive(Default)]
+struct Users {
+    /// The seconds at which their number has changed, and the new number.
+    changes: Vec<(f64, usize)>,
+    /// When goose has started its last run, and the records until then. A controller can start several runs.
+    run: Option<(Instant, usize)>,
+}
+
+/// goose drops this when its user ends.
+struct User {
+    sale: Arc<Selling>,
+    /// Whether its previous buyer has waited for a rival.
+    has_waited: AtomicBool,
+}
+
+impl Selling {
+    pub(super) fn new(
+        shop: &Shop,
+        plan: &Plan,
+        config: &GooseConfiguration,
+        users_max: u64,
+        double_clicks: u32,
+        begun: Arc<AtomicU32>,
+    ) -> Self {
+        // Any other user arrives within its longest pause.
+        let wait_max = if users_max > 1 { PAUSE[1] } else { Duration::ZERO };
+        Self {
+            plan: plan.clone(),
+            purchases: Purchases::new(shop, plan.request_timeout),
+            double_clicks,
+            buyers: Buyers::new(plan, wait_max),
+            is_timed: !config.no_metrics && !config.no_transaction_metrics,
+            begun,
+            users: Mutex::default(),
+        }
+    }
+
+    pub(super) fn scenario(self: &Arc<Self>) -> Scenario {
+        let sale = Arc::clone(self);
+        scenario(Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&sale).buy(user)))))
+    }
+
+    async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
+        let arrival = self.begun.fetch_add(1, Relaxed);
+        let session = self.session(user);
+        let buyer = self.buyers.next().await;
+        let order = self.plan.burst_order(buyer.number);
+
+        // With --co-mitigation, goose would take the wait of the previous buyer for a stall of the shop.
+        let follows_wait = session.has_waited.swap(buyer.has_waited, Relaxed);
+        let mitigation = user.config.co_mitigation.take_if(|_| follows_wait);
+        let began = Instant::now();
+        let answers = if clicks_twice(arrival, self.double_clicks) {
+            self.purchases.send_twice(user, &order).await?.into()
+        } else {
+            vec![self.purchases.send(user, &order, 0).await?]
+        };
+        if follows_wait {
+            user.config.co_mitigation = mitigation;
+        }
+
+        if self.is_timed {
+            transaction_time::report(user, began);
+        }
+        let tickets = answers.iter().filter(|answer| is_sale(answer)).count();
+        self.buyers.answered(buyer.number, tickets as u32);
+        Ok(())
+    }
+
+    /// Returns the state of a user, which begins with its first purchase.
+    fn session(self: &Arc<Self>, user: &mut GooseUser) -> Arc<User> {
+        if let Some(session) = user.get_session_data::<Arc<User>>() {
+            return Arc::clone(session);
+        }
+        let records = self.purchases.records().len();
+        let run = self.lock_users().run.filter(|run| run.0 == user.started);
+        self.lock_users().run = run.or(Some((user.started, records)));
+        self.change_users(1);
+        // `transaction_time` reports the transactions instead.
+        user.config.no_transaction_metrics = true;
+        let session = Arc::new(User { sale: Arc::clone(self), has_waited: AtomicBool::new(false) });
+        user.set_session_data(Arc::clone(&session));
+        session
+    }
+
+    /// Returns the number of running users.
+    pub(super) fn users(&self) -> usize {
+        self.lock_users().changes.last().map_or(0, |last| last.1)
+    }
+
+    /// Returns the seconds from the first request that goose counts to the last answer.
+    pub(super) fn seconds(&self) -> f64 {
+        let earlier = self.lock_users().run.map_or(0, |run| run.1);
+        let (first_s, last_s) = span(self.purchases.records().get(earlier..).unwrap_or_default());
+        last_s - first_s
+    }
+
+    /// Returns the course of the whole sale.
+    pub(super) fn course(&self) -> Course {
+        let changes = self.lock_users().changes.clone();
+        let all = self.purchases.records();
+        let at_s = |record: &Record| record.answered_ms() / 1000.0;
+        let samples =
+            all.iter().map(|it| Sample { at_s: at_s(it), ms: it.latency_ms, is_error: is_error(&it.answer) });
+        let mut course = Course::of(span(&all).1, samples, &changes);
+        let mut tally = Tally::new(&self.plan);
+        let mut records = all.iter().peekable();
+        for at in 0..course.intervals.len() {
+            while let Some(record) = records.next_if(|record| course.position(at_s(record)) <= at) {
+                tally.add(record);
+            }
+            course.intervals[at].tickets = tally.tickets;
+            course.intervals[at].oversold = tally.oversold;
+        }
+        let times_of = |is_wanted: fn(&Answer) -> bool| {
+            let wanted = all.iter().filter(move |it| is_wanted(&it.answer));
+            wanted.map(move |it| (at_s(it), it.latency_ms))
+        };
+        course.add_times_of_sale(times_of(is_sale), times_of(Answer::is_sold_out));
+        course
+    }
+
+    fn change_users(&self, change: isize) {
+        let now_s = self.purchases.elapsed().unwrap_or_default().as_secs_f64();
+        let changes = &mut self.lock_users().changes;
+        changes.push((now_s, changes.last().map_or(0, |last| last.1).saturating_add_signed(change)));
+    }
+
+    fn lock_users(&self) -> MutexGuard<'_, Users> {
+        self.users.lock().expect("no user panics while it holds the list")
+    }
+}
+
+impl Drop for User {
+    fn drop(&mut self) {
+        self.sale.change_users(-1);
+    }
+}
+
+/// Returns the scenario of a sale whose users do this.
+pub(super) fn scenario(buy: Transaction) -> Scenario {
+    let scenario = scenario!("buyer").register_transaction(buy.set_name(transaction_time::TRANSACTION));
+    scenario.set_wait_time(PAUSE[0], PAUSE[1]).expect("the shorter pause comes first")
+}
+
+/// Whether the buyer who arrives as number `arrival` clicks twice. Such buyers come at even distances, and the first is one.
+fn clicks_twice(arrival: u32, percent: u32) -> bool {
+    (arrival % 100) * percent % 100 < percent
+}
+
+/// Returns the seconds of the first request and of the last answer.
+fn span(records: &[Record]) -> (f64, f64) {
+    let first_ms = records.iter().map(|record| record.sent_ms).reduce(f64::min);
+    let last_ms = records.iter().map(Record::answered_ms).reduce(f64::max);
+    (first_ms.unwrap_or(0.0) / 1000.0, last_ms.unwrap_or(0.0) / 1000.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_wanted_share_of_the_buyers_clicks_twice() {
+        for percent in 0..=100 {
+            let clicks = (0..300).filter(|&arrival| clicks_twice(arrival, percent)).count();
+            assert_eq!((clicks as u32, clicks_twice(0, percent)), (3 * percent, percent > 0));
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! Script files for `loadtest sale`: TOML with the words of [k6](https://k6.io). They have stages of virtual users and
+//! thresholds, and can name the events, their seats and the share of double clicks. `loadtest/scripts` has examples.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, ensure};
+use serde::Deserialize;
+use ticketing_types::ChargeStrategy;
+use toml::Value;
+
+use crate::cli::parse;
+use crate::judge::threshold::Threshold;
+
+/// Most virtual users. Each one has its own connection.
+pub(crate) const USERS_MAX: u32 = 5000;
+
+/// The largest script file.
+const SIZE_MAX_KIB: u64 = 64;
+
+/// A script.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Script {
+    stages: Vec<Stage>,
+    pub(crate) events: Option<Count<1000>>,
+    pub(crate) capacity: Option<Count<1_000_000>>,
+    pub(crate) double_clicks: Option<Percent>,
+    pub(crate) charge_strategy: Option<ChargeStrategy>,
+    #[serde(default)]
+    pub(crate) thresholds: Vec<Threshold>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a stage such as { duration = \"10s\", target = 50 }")]
+struct Stage {
+    duration: Time,
+    target: Users,
+}
+
+/// Milliseconds, written as `1.5s`, `2m30s`, or a number of seconds.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "Value")]
+struct Time(u64);
+
+impl TryFrom<Value> for Time {
+    type Error = String;
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = text_of(value);
+        let time = parse::seconds(&text).map_err(|why| format!("`{text:.60}` is not a duration: {why}"))?;
+        Ok(Self(time.as_millis() as u64))
+    }
+}
+
+/// The number of virtual users at the end of a stage.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "Value")]
+struct Users(u64);
+
+impl TryFrom<Value> for Users {
+    type Error = String;
+    fn try_from(value: Value) -> Result<Self, String> {
+        match text_of(value).trim().parse::<u64>() {
+            Ok(users) if users <= USERS_MAX.into() => Ok(Self(users)),
+            Ok(users) => Err(format!("{users} virtual users are too many: at most {USERS_MAX}")),
+            Err(_) => Err(format!("`target` is a whole number of virtual users, from 0 to {USERS_MAX}")),
+        }
+    }
+}
+
+/// A number of events or of seats, with the limit of its flag.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Count<const MAX: u32>(pub(crate) u32);
+
+impl<const MAX: u32> TryFrom<Value> for Count<MAX> {
+    type Error = String;
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = text_of(value);
+        let count = text.trim().parse().ok().filter(|count| (1..=MAX).contains(count));
+        count.map(Self).ok_or_else(|| format!("`{text:.60}` is not a whole number from 1 to {MAX}"))
+    }
+}
+
+/// A share of the buyers, written as `20` or `"20%"`.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Percent(pub(crate) u32);
+
+impl TryFrom<Value> for Percent {
+    type Error = String;
+    fn try_from(value: Value) -> Result<Self, String> {
+        let text = text_of(value);
+        parse::percent(&text).map(Self).map_err(|why| format!("`{text:.60}` is not a share: {why}"))
+    }
+}
+
+/// A number means the same with and without quotes.
+fn text_of(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        Value::Integer(number) => number.to_string(),
+        Value::Float(number) => format!("{number:?}"),
+        other => other.type_str().to_owned(),
+    }
+}
+
+impl Script {
+    /// Reads a script file. An error names the line.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let name = path.display();
+        let size_max = SIZE_MAX_KIB * 1024;
+        ensure!(
+            path.extension().is_none_or(|kind| kind != "js" && kind != "mjs"),
+            "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"
+        );
+        let mut bytes = Vec::new();
+        // Not the size that the file reports: a pipe has none.
+        let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
+        let size = read.with_context(|| format!("cannot read {name}"))?;
+        ensure!(size as u64 <= size_max, "{name} is too large: a script has at most {SIZE_MAX_KIB} KiB");
+        let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
+        let text = text.with_context(|| format!("{name} is not UTF-8 text: save it as UTF-8"))?;
+        Self::parse(text).with_context(|| format!("{name} is not a script"))
+    }
+
+    fn parse(text: &str) -> anyhow::Result<Self> {
+        // The full message of the library repeats the line, however long it is.
+        let script: Self = toml::from_str(text).map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            anyhow!("line {}: {:.300}", before.filter(|&byte| byte == b'\n').count() + 1, error.message())
+        })?;
+        ensure!(script.stages.iter().any(|stage| stage.target.0 > 0), "no stage has virtual users");
+        Ok(script)
+    }
+
+    /// Returns the stages as the steps of goose: users, and milliseconds.
+    pub(crate) fn steps(&self) -> Vec<(u64, u64)> {
+        let steps = self.stages.iter().map(|stage| (stage.target.0, stage.duration.0));
+        // goose would keep the users of the last step until Ctrl-C.
+        let end = self.stages.last().filter(|stage| stage.target.0 > 0).map(|_| (0, 0));
+        steps.chain(end).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(text: &str) -> String {
+        format!("{:#}", Script::parse(text).expect_err("a wrong script"))
+    }
+
+    #[test]
+    fn the_scripts_of_this_repository_have_more_buyers_than_seats_and_double_clicks() {
+        let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).expect("a folder");
+        let scripts = scripts.map(|file| file.expect("a file").path());
+        let scripts = scripts.filter(|path| path.extension().is_some_and(|kind| kind == "toml"));
+        let scripts: Vec<_> = scripts.map(|path| Script::read(&path).expect("a script")).collect();
+        assert!(scripts.len() >= 2);
+        for script in scripts {
+            // A user buys about once per second.
+            let steps = script.steps();
+            let buyers: u64 = steps.windows(2).map(|pair| (pair[0].0 + pair[1].0) * pair[1].1 / 2000).sum();
+            let seats = script.events.zip(script.capacity).map(|(events, each)| u64::from(events.0 * each.0));
+            assert!(seats.is_some_and(|seats| 2 * buyers >= 3 * seats), "{buyers} buyers, {seats:?} seats");
+            assert!(script.double_clicks.is_some_and(|share| share.0 > 0));
+        }
+    }
+
+    #[test]
+    fn stages_become_the_test_plan_of_goose() {
+        let script = "stages = [{ duration = '10s', target = 50 }, { duration = '1m', target = 0 }]";
+        assert_eq!(Script::parse(script).expect("a script").steps(), [(50, 10_000), (0, 60_000)]);
+        let without_end = Script::parse("stages = [{ duration = '10s', target = 50 }]").expect("a script");
+        assert_eq!(without_end.steps(), [(50, 10_000), (0, 0)]);
+    }
+
+    #[test]
+    fn a_stage_may_take_a_fraction_of_a_second() {
+        let script = "stages = [{ duration = '1.5s', target = '5' }, { duration = '500ms', target = 0 }]";
+        assert_eq!(Script::parse(script).expect("a script").steps(), [(5, 1500), (0, 500)]);
+    }
+
+    #[test]
+    fn a_script_can_name_its_events_and_seats_within_the_limits_of_the_flags() {
+        let stages = "stages = [{ duration = '1s', target = 1 }]\n";
+        let script = Script::parse(&format!("{stages}events = 3\ncapacity = '1000000'")).expect("a script");
+        assert_eq!(
+            (script.events.map(|it| it.0), script.capacity.map(|it| it.0)),
+            (Some(3), Some(1_000_000))
+        );
+        for wrong in ["events = 0", "events = 1001", "capacity = 1.5", "capacity = -1", "capacity = [1]"] {
+            let error = refused(&format!("{stages}{wrong}"));
+            assert!(error.contains("line 2") && error.contains("is not a whole number from 1 to"), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_share_of_double_clicks_is_a_whole_percent() {
+        let script = |share| format!("stages = [{{ duration = '1s', target = 1 }}]\ndouble_clicks = {share}");
+        for share in ["20", "'20'", "'20%'", "' 20 % '"] {
+            assert_eq!(Script::parse(&script(share)).expect(share).double_clicks.map(|it| it.0), Some(20));
+        }
+        for wrong in ["0.2", "101", "-1", "true"] {
+            assert!(refused(&script(wrong)).contains("a whole number of percent from 0 to 100"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_type_is_explained_without_the_names_of_rust() {
+        assert!(refused("stages = [5]").contains("expected a stage such as"));
+        assert!(
+            refused("stages = [{ duration = '1s', target = -1 }]").contains("`target` is a whole number")
+        );
+    }
+
+    #[test]
+    fn a_large_file_gets_a_short_refusal() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        file.as_file().set_len(21_000_000).expect("a size");
+        let error = format!("{:#}", Script::read(file.path()).expect_err("too large"));
+        assert!(error.ends_with("a script has at most 64 KiB"));
+    }
+
+    #[test]
+    fn an_unknown_word_is_refused_with_its_line() {
+        let stages = "stages = [{ duration = '10s', target = 5 }]\n";
+        let error = refused(&format!("{stages}treshold = []"));
+        assert!(error.contains("line 2") && error.contains("treshold"), "{error}");
+        let error = refused("stages = [\n  { duration = '10s', users = 5 },\n]");
+        assert!(error.contains("line 2") && error.contains("users"), "{error}");
+        let error = refused(&format!("{stages}thresholds = ['p99 < 500', 'oversolt == 0']"));
+        assert!(error.contains("line 2") && error.contains("`oversolt == 0` is not a threshold"), "{error}");
+    }
+
+    #[test]
+    fn a_script_without_users_or_with_too_many_is_refused() {
+        assert!(refused("").contains("missing field `stages`"));
+        assert!(refused("stages = []").contains("no stage has virtual users"));
+        let error = refused("stages = [{ duration = '10s', target = 1000000000 }]");
+        assert!(error.contains("1000000000 virtual users are too many: at most 5000"), "{error}");
+        assert!(refused("stages = [{ duration = 'soon', target = 1 }]").contains("`soon` is not a duration"));
+    }
+}

@@ -1,0 +1,193 @@
+//! One measurement of one strategy in one shop.
+//!
+//! Each measurement has its own events, buyers and keys. Only the answer that it asks for counts towards its speed. All
+//! other answers are figures of their own.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use buyers::stats::median;
+use buyers::{Answer, Plan, Progress, RunId, Shop};
+use futures::future::join_all;
+use ticketing_types::Strategy;
+
+use crate::cli::{Measurement, ThroughputArgs};
+use crate::drive_goose::send_buyers;
+
+/// More seats than a measurement can sell.
+const ENOUGH_SEATS: u32 = 1_000_000;
+const BURST_BUYERS: u32 = 1000;
+const BURST_SEATS: u32 = 100;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A line of the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Figure {
+    SalesPerS,
+    /// Of this service.
+    GrantsPerSale(&'static str),
+    SoldOutPerS,
+    PurchaseMs,
+    BurstMs,
+    Unavailable,
+    Unexpected,
+    Unanswered,
+}
+
+impl Figure {
+    pub(super) fn name(self) -> String {
+        match self {
+            Self::SalesPerS => "sales per second".into(),
+            Self::GrantsPerSale(service) => format!("grants per sale, {service}"),
+            Self::SoldOutPerS => "\"sold out\" per second".into(),
+            Self::PurchaseMs => "one purchase, ms".into(),
+            Self::BurstMs => format!("{BURST_BUYERS} buyers for {BURST_SEATS} seats, ms"),
+            Self::Unavailable => "not counted: 503".into(),
+            Self::Unexpected => "not counted: other answers".into(),
+            Self::Unanswered => "not counted: no answer".into(),
+        }
+    }
+
+    pub(super) fn is_error(self) -> bool {
+        matches!(self, Self::Unavailable | Self::Unexpected | Self::Unanswered)
+    }
+
+    pub(super) fn decimals(self) -> usize {
+        match self {
+            Self::GrantsPerSale(_) => 2,
+            Self::PurchaseMs => 1,
+            _ => 0,
+        }
+    }
+}
+
+/// A strategy in a shop.
+pub(super) struct Run<'a> {
+    pub(super) shop: &'a Shop,
+    pub(super) args: &'a ThroughputArgs,
+    pub(super) strategy: Strategy,
+}
+
+impl Run<'_> {
+    /// Returns the figures of a measurement, the main one first.
+    pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Figure, f64)>> {
+        let is_sale = |answer: &Answer| answer.is_completed() && !answer.replayed;
+        match measurement {
+            Measurement::Sales => {
+                let plan = self.prepare(self.args.events, ENOUGH_SEATS).await?;
+                let before = self.shop.lock_counters().await;
+                let tally = self.purchases(&plan, self.args.clients, is_sale).await?;
+                let grants = self.shop.lock_counters().await.since(&before, &plan).grants;
+                let sales = tally.latencies_ms.len() as f64;
+                let mut figures = tally.figures(Figure::SalesPerS, tally.per_s());
+                figures.extend(
+                    grants.into_iter().map(|(service, n)| (Figure::GrantsPerSale(service), n / sales)),
+                );
+                Ok(figures)
+            }
+            Measurement::SoldOut => {
+                let plan = self.prepare(1, 1).await?;
+                self.shop.buy(&plan.burst_order(u32::MAX), REQUEST_TIMEOUT).await;
+                let tally = self.purchases(&plan, self.args.clients, Answer::is_sold_out).await?;
+                Ok(tally.figures(Figure::SoldOutPerS, tally.per_s()))
+            }
+            Measurement::Latency => {
+                let tally = self.purchases(&self.prepare(1, ENOUGH_SEATS).await?, 1, is_sale).await?;
+                Ok(tally.figures(Figure::PurchaseMs, median(tally.latencies_ms.iter().copied())))
+            }
+            Measurement::Burst => self.burst().await,
+        }
+    }
+
+    async fn prepare(&self, events: u32, capacity: u32) -> anyhow::Result<Plan> {
+        let plan = Plan {
+            charge_strategy: self.args.charge_strategy,
+            events,
+            capacity,
+            storm: None,
+            ..Plan::new(RunId::fresh(), self.strategy)
+        };
+        self.shop.probe(&plan).await?;
+        self.shop.prepare(&plan).await?;
+        Ok(plan)
+    }
+
+    /// Sends one purchase after the other from each client, each for a new buyer.
+    async fn purchases(
+        &self,
+        plan: &Plan,
+        clients: u32,
+        is_wanted: fn(&Answer) -> bool,
+    ) -> anyhow::Result<Tally> {
+        let time = match self.args.seconds {
+            0 => self.args.time,
+            seconds => Duration::from_secs(seconds.into()),
+        };
+        let tally = RefCell::new(Tally::default());
+        let next_buyer = Cell::new(0);
+        let begun = Instant::now();
+        let clients = (0..clients).map(async |_| {
+            while begun.elapsed() < time {
+                let order = plan.burst_order(next_buyer.replace(next_buyer.get() + 1));
+                let sent = Instant::now();
+                let answer = self.shop.buy(&order, REQUEST_TIMEOUT).await;
+                if is_wanted(&answer) {
+                    tally.borrow_mut().latencies_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
+                } else {
+                    tally.borrow_mut().add_error(&answer);
+                }
+            }
+        });
+        join_all(clients).await;
+        let tally = Tally { took: begun.elapsed(), ..tally.into_inner() };
+        ensure!(
+            !tally.latencies_ms.is_empty(),
+            "{}: none of {} buyers was served",
+            self.strategy,
+            next_buyer.get()
+        );
+        Ok(tally)
+    }
+
+    async fn burst(&self) -> anyhow::Result<Vec<(Figure, f64)>> {
+        let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
+        let (burst, _) = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?;
+        let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
+        ensure!(unserved == 0, "{}: {unserved} buyers of the burst were not served", self.strategy);
+        let mut tally = Tally::default();
+        for record in burst.records.iter().filter(|record| !record.answer.is_final()) {
+            tally.add_error(&record.answer);
+        }
+        Ok(tally.figures(Figure::BurstMs, burst.wall.as_secs_f64() * 1000.0))
+    }
+}
+
+/// The answers of a measurement.
+#[derive(Default)]
+struct Tally {
+    /// Of the answers that count.
+    latencies_ms: Vec<f64>,
+    errors: BTreeMap<Figure, f64>,
+    took: Duration,
+}
+
+impl Tally {
+    fn add_error(&mut self, answer: &Answer) {
+        let figure = match answer.status {
+            Some(503) => Figure::Unavailable,
+            Some(_) => Figure::Unexpected,
+            None => Figure::Unanswered,
+        };
+        *self.errors.entry(figure).or_default() += 1.0;
+    }
+
+    fn per_s(&self) -> f64 {
+        self.latencies_ms.len() as f64 / self.took.as_secs_f64()
+    }
+
+    fn figures(&self, main: Figure, value: f64) -> Vec<(Figure, f64)> {
+        [(main, value)].into_iter().chain(self.errors.clone()).collect()
+    }
+}

@@ -1,0 +1,178 @@
+//! The question of each experiment, and its answer in plain words.
+//!
+//! An answer is made from the cells of the summary. It teaches the lesson of its experiment only if this run has shown it: damage
+//! without the protection, and none with it. Otherwise it lists what each side has done.
+
+use buyers::RoundReport;
+use ticketing_types::{PaymentKey, Strategy, plural};
+
+use crate::experiment::Experiment;
+use crate::judge::conclusion::State;
+use crate::measurements::comparison::ExperimentReport;
+
+/// The words for an experiment that has not passed, the most important first.
+const OUTCOMES: [(State, &str); 3] = [
+    (State::Fail, "A protection that should work has failed."),
+    (State::Unknown, "This run cannot say."),
+    (State::Untested, "This run has not tested the protection."),
+];
+
+/// What an experiment has shown.
+pub(crate) struct Finding {
+    /// `Damage` means that no side has prevented it.
+    pub(crate) outcome: State,
+    /// The answer to the question, for the page.
+    pub(crate) answer: String,
+    /// The same in a few words, for the check of the experiment.
+    pub(crate) short: String,
+}
+
+impl Experiment {
+    pub(crate) fn question(self) -> &'static str {
+        match self {
+            Self::LastTickets => "Does a lock stop the shop from selling too many tickets?",
+            Self::DoubleClick => "Does a lock stop a double click from being charged twice?",
+            Self::DeliveredTwice => "Does a lock stop a repeated payment from being charged twice?",
+            Self::LostReply => "What prevents a second charge after a lost reply?",
+            Self::PausedHolder => "Is a lock enough if its holder is paused?",
+            Self::LeaderFails => "Does the sale continue when the lock's leader fails?",
+            Self::Traffic => "Would this happen to my shop?",
+        }
+    }
+
+    /// Says what happens, for a reader who does not know the shop.
+    pub(crate) fn situation(self) -> &'static str {
+        match self {
+            Self::LastTickets => {
+                "All buyers click at the same moment. Each purchase reads the number of free seats, and writes a new number."
+            }
+            Self::DoubleClick => "Each buyer sends the same purchase twice at the same moment.",
+            Self::DeliveredTwice => {
+                "Each payment request reaches two instances of the billing service at the same moment. If each sends its \
+                 own fresh payment key, the card gateway cannot see that they are the same payment."
+            }
+            Self::LostReply => {
+                "The card is charged, but the card gateway's reply is lost, so the shop retries. The gateway \
+                 recognizes a retry only by the payment key that the shop sends with it."
+            }
+            Self::PausedHolder => {
+                "A request holds the lock and reads that the last seat is free. It is paused until its lock has \
+                 expired and another buyer has bought the seat. Then it continues, and writes."
+            }
+            Self::LeaderFails => {
+                "The locks come from a cluster of servers, and one of them leads. While buyers keep arriving, this \
+                 leader is cut off from the others, which must elect a new one. A buyer who gets a ticket or the answer \
+                 \"sold out\" counts as served."
+            }
+            Self::Traffic => {
+                "Most shops never have a thousand buyers at the same moment. Here they arrive at random times, as real \
+                 ones do, and from one round to the next they come faster."
+            }
+        }
+    }
+}
+
+impl ExperimentReport {
+    pub(crate) fn finding(&self) -> Finding {
+        if let Some(curve) = &self.traffic {
+            return curve.finding(self);
+        }
+        let cells: Vec<_> = self.sides.iter().map(|side| self.cell(side)).collect();
+        if cells.iter().all(|cell| cell == "skipped") {
+            let answer = "This experiment was left out, because the shop cannot run it.".to_owned();
+            return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
+        }
+        // A side can have counted damage in one round, and still be unknown.
+        let has = |word: &str| {
+            cells.iter().any(|cell| cell == word)
+                || self.sides.iter().any(|side| side.result.verdict.name() == word)
+        };
+        let (outcome, sentence) =
+            match (OUTCOMES.into_iter().find(|(state, _)| has(state.name())), self.lesson()) {
+                (Some(outcome), _) => outcome,
+                (None, Some((short, answer))) => return Finding { outcome: State::Pass, answer, short },
+                (None, None) => (
+                    if has("0") { State::Pass } else { State::Damage },
+                    "These settings do not answer the whole question.",
+                ),
+            };
+        let sides: Vec<_> =
+            self.sides.iter().zip(&cells).map(|(side, cell)| format!("{} {cell}", side.setting)).collect();
+        let damage = if self.name.is_about_seats() { "oversold" } else { "charged twice" };
+        let things = if self.name.is_about_seats() { "Seats" } else { "Cards" };
+        let mut short = format!("{damage}: {}", sides.join(", "));
+        if let Some(round) = self.failover.as_ref().and(self.sides[0].result.rounds.first()) {
+            short.extend(self.longest_pause_s().map(|seconds| format!("; sales paused for {seconds:.1} s")));
+            short += &format!("; {}", served(round));
+        }
+        Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
+    }
+
+    /// Says how long the sales paused when the leader failed, and whether all buyers were served.
+    pub(crate) fn course_of_failover(&self) -> Option<String> {
+        let round = self.sides.first()?.result.rounds.first()?;
+        Some(format!("sales paused for {:.1} s; {}", self.longest_pause_s()?, served(round)))
+    }
+
+    /// Returns the short and the long form of the lesson, if this run has shown it.
+    fn lesson(&self) -> Option<(String, String)> {
+        let side = |setting| self.sides.iter().find(|side| side.setting == setting);
+        let protection = if self.name == Experiment::LostReply {
+            PaymentKey::Stable.name()
+        } else {
+            Strategy::Raft.name()
+        };
+        let protected = side(protection).filter(|side| self.cell(side) == "0")?;
+        let damage = || {
+            let count = self.cell(side(self.name.unprotected()).filter(|side| self.has_damage(side))?);
+            let were = if count == "1" { " was" } else { "s were" };
+            Some(if self.name.is_about_seats() {
+                format!("{count} seat{were} oversold")
+            } else {
+                format!("{count} card{were} charged twice")
+            })
+        };
+        let yes = || Some(format!("Yes. Without the lock, {}. With the lock, not one.", damage()?));
+        let (short, answer) = match self.name {
+            Experiment::LastTickets | Experiment::Traffic => {
+                ("inventory's lock prevents overselling", yes()?)
+            }
+            Experiment::DoubleClick => ("checkout's lock prevents the second charge", yes()?),
+            Experiment::DeliveredTwice => ("billing's lock prevents the second charge", yes()?),
+            Experiment::LostReply => (
+                "no lock helps here; a stable payment key does",
+                format!(
+                    "A stable payment key. This is not a race, so no lock helps. With a new key for each try, {}. \
+                     With the same key, not one.",
+                    damage()?
+                ),
+            ),
+            Experiment::PausedHolder => (
+                "the lock alone is not enough; it needs the check",
+                format!(
+                    "No. With the lock alone, {}. With the check, the database refused the outdated write.",
+                    damage()?
+                ),
+            ),
+            Experiment::LeaderFails => {
+                let seconds = self.longest_pause_s()?;
+                let served = served(protected.result.rounds.first()?);
+                return Some((
+                    self.course_of_failover()?,
+                    format!(
+                        "Yes, after a pause of {seconds:.1} seconds. No seat was oversold, and {served}."
+                    ),
+                ));
+            }
+        };
+        Some((short.to_owned(), answer))
+    }
+}
+
+fn served(round: &RoundReport) -> String {
+    match round.unserved {
+        0 => format!("all {} were served", plural(round.buyers, "buyer")),
+        1 => "1 buyer was not served".to_owned(),
+        unserved => format!("{unserved} buyers were not served"),
+    }
+}

@@ -1,0 +1,220 @@
+//! [`Conclusion`]: the one result of a run of `sale`, `run` or `compare`.
+//!
+//! A command judges each threshold and each promise of the shop as a [`Check`], and makes one conclusion from them. The exit
+//! status, the terminal and every report only show this value, so they cannot disagree. `show` has its texts, and `story`
+//! the sentences that come first.
+
+use buyers::{StrategyReport, StrategyVerdict, judge};
+use chrono::{DateTime, SubsecRound as _, Utc};
+use serde::{Deserialize, Serialize};
+use ticketing_types::plural;
+
+use super::story::Story;
+
+/// The exit status if evidence is missing.
+const EXIT_UNKNOWN: u8 = 2;
+
+/// The exit status of `sale` and `compare` if the run has not reached its end.
+pub(crate) const EXIT_INCOMPLETE: u8 = 3;
+
+/// The exit status of `sale` and `compare` if a threshold was missed.
+const EXIT_THRESHOLD: u8 = 4;
+
+const NOT_ENDED: &str = "The run has not reached its end.";
+
+/// The result of a run. Each JSON report has it as the field `result`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Conclusion {
+    pub(crate) verdict: State,
+    /// `None` while the run is in progress, and therefore also after `kill -9`.
+    pub(crate) exit_status: Option<u8>,
+    pub(crate) reason: String,
+    pub(crate) date: DateTime<Utc>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) checks: Vec<Check>,
+    /// Only `sale` and the experiments of `compare` have one, if they have counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) story: Option<Story>,
+}
+
+/// One condition, and what the run has shown about it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Check {
+    pub(crate) kind: Kind,
+    pub(crate) rule: String,
+    pub(crate) verdict: State,
+    /// The measured value with its unit, or the reason of the verdict.
+    pub(crate) observed: String,
+    pub(crate) value: Option<f64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    /// A limit that the user has set.
+    Threshold,
+    /// What a strategy promises, as the audit has found it.
+    Audit,
+    /// The run must reach its end.
+    Run,
+}
+
+/// The verdict on a check, or on a whole run. The first three prevent the exit status 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum State {
+    Fail,
+    /// The evidence is missing.
+    Unknown,
+    /// The run has not reached its end.
+    Incomplete,
+    Pass,
+    /// A race has done damage where no protection was promised.
+    Damage,
+    /// Nothing went wrong, but the run gave no opportunity for that.
+    Untested,
+    /// The shop cannot run this.
+    Skipped,
+}
+
+impl State {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Fail => "fail",
+            Self::Unknown => "unknown",
+            Self::Incomplete => "incomplete",
+            Self::Pass => "pass",
+            Self::Damage => "damage",
+            Self::Untested => "untested",
+            Self::Skipped => "skipped",
+        }
+    }
+
+    pub(crate) fn is_problem(self) -> bool {
+        matches!(self, Self::Fail | Self::Unknown | Self::Incomplete)
+    }
+}
+
+impl From<StrategyVerdict> for State {
+    fn from(verdict: StrategyVerdict) -> Self {
+        match verdict {
+            StrategyVerdict::Fail => Self::Fail,
+            StrategyVerdict::Unknown => Self::Unknown,
+            StrategyVerdict::Pass => Self::Pass,
+            StrategyVerdict::RaceReproduced => Self::Damage,
+            StrategyVerdict::RaceNotReproduced => Self::Untested,
+            StrategyVerdict::Skipped => Self::Skipped,
+        }
+    }
+}
+
+impl Check {
+    pub(crate) fn threshold(rule: String, verdict: State, observed: String, value: Option<f64>) -> Self {
+        Self { kind: Kind::Threshold, rule, verdict, observed, value }
+    }
+
+    pub(crate) fn audit(rule: String, verdict: State, observed: String) -> Self {
+        Self { kind: Kind::Audit, rule, verdict, observed, value: None }
+    }
+
+    /// Says that a part of a script has not run to its end.
+    pub(crate) fn doubt(part: &str, observed: String) -> Self {
+        let rule = format!("end of {part}");
+        Self { kind: Kind::Run, rule, verdict: State::Unknown, observed, value: None }
+    }
+
+    /// Says why the run has not ended regularly.
+    pub(crate) fn end(verdict: State, why: &str) -> Self {
+        let rule = "end of the run".to_owned();
+        Self { kind: Kind::Run, rule, verdict, observed: why.to_owned(), value: None }
+    }
+}
+
+impl Conclusion {
+    /// Concludes a run against the shop. `checks` has the verdicts of `sides`, too.
+    pub(crate) fn of_shop(sides: &[StrategyReport], checks: Vec<Check>) -> Self {
+        let any = |state| checks.iter().any(|check| check.verdict == state);
+        let (status, verdict) = match judge::exit_status(sides, any(State::Fail)) {
+            0 | EXIT_THRESHOLD if any(State::Unknown) => (EXIT_UNKNOWN, State::Unknown),
+            0 if any(State::Incomplete) => (EXIT_INCOMPLETE, State::Incomplete),
+            0 => (0, best(&checks, Kind::Audit)),
+            EXIT_UNKNOWN => (EXIT_UNKNOWN, State::Unknown),
+            EXIT_INCOMPLETE => (EXIT_INCOMPLETE, State::Incomplete),
+            status => (status, State::Fail),
+        };
+        let reason = match verdict {
+            State::Pass => "Each tested protection has kept its promise.",
+            State::Damage => "The damage was expected with these settings.",
+            State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
+            State::Fail => "The shop has broken a promise.",
+            State::Unknown => "The evidence for a verdict is missing.",
+            State::Incomplete if any(State::Incomplete) => NOT_ENDED,
+            State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
+            State::Untested => "A protection was not tested.",
+        };
+        Self { reason: reason.to_owned(), ..Self::new(verdict, Some(status), checks) }
+    }
+
+    /// Adds the story of the shop. It does not know the thresholds, and must not sound like a pass if one was missed.
+    pub(crate) fn with_story(self, mut story: Story) -> Self {
+        let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
+        if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
+            story.happened += " But the run has missed a threshold.";
+        }
+        Self { story: Some(story), ..self }
+    }
+
+    /// Concludes a k6 script, whose exit status follows the rules of k6.
+    pub(crate) fn of_script(status: u8, checks: Vec<Check>) -> Self {
+        // A run that was interrupted misses thresholds for that reason.
+        let problem = checks.iter().rev().map(|check| check.verdict).find(|verdict| verdict.is_problem());
+        Self::new(problem.unwrap_or_else(|| best(&checks, Kind::Threshold)), Some(status), checks)
+    }
+
+    /// Concludes a run that has no figures, or none yet.
+    pub(crate) fn incomplete(exit_status: Option<u8>, why: &str) -> Self {
+        let conclusion = Self::new(State::Incomplete, exit_status, vec![Check::end(State::Incomplete, why)]);
+        Self { reason: NOT_ENDED.to_owned(), ..conclusion }
+    }
+
+    fn new(verdict: State, exit_status: Option<u8>, checks: Vec<Check>) -> Self {
+        Self {
+            verdict,
+            exit_status,
+            reason: tally(&checks),
+            date: Utc::now().trunc_subsecs(0),
+            checks,
+            story: None,
+        }
+    }
+
+    pub(crate) fn status(&self) -> u8 {
+        self.exit_status.unwrap_or(EXIT_INCOMPLETE)
+    }
+}
+
+/// Returns the verdict on a run without problems. It passes only if one of its main checks has passed.
+fn best(checks: &[Check], main: Kind) -> State {
+    let verdicts: Vec<_> = checks.iter().filter(|it| it.kind == main).map(|it| it.verdict).collect();
+    let found = [State::Pass, State::Damage].into_iter().find(|it| verdicts.contains(it));
+    found.unwrap_or(State::Untested)
+}
+
+/// Counts the checks of a k6 script by their verdicts: "3 checks: 1 failed, 2 passed."
+fn tally(checks: &[Check]) -> String {
+    if checks.is_empty() {
+        return "The script has no thresholds.".to_owned();
+    }
+    let words = [
+        (State::Fail, "failed"),
+        (State::Unknown, "unknown"),
+        (State::Incomplete, "incomplete"),
+        (State::Pass, "passed"),
+        (State::Untested, "untested"),
+    ];
+    let counts = words.into_iter().filter_map(|(state, word)| {
+        let count = checks.iter().filter(|check| check.verdict == state).count();
+        (count > 0).then(|| format!("{count} {word}"))
+    });
+    format!("{}: {}.", plural(checks.len(), "check"), counts.collect::<Vec<_>>().join(", "))
+}

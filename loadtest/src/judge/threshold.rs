@@ -1,0 +1,220 @@
+//! Conditions on the result of `loadtest sale`, from its script and from `--threshold`.
+//!
+//! Each is a name, an operator and a number, with or without spaces. goose judges latencies and errors; the counts of the
+//! audit and the rate are judged here. Each threshold becomes one check of the conclusion.
+
+use buyers::RoundReport;
+use goose::threshold::ThresholdResult;
+use goose_k6::condition::{self, Operator};
+use serde::Deserialize;
+use ticketing_types::audit::Verdict;
+
+use super::conclusion::{Check, State};
+use crate::cli::parse;
+use crate::measurements::figures::{Figures, rate};
+
+/// The numbers of the audit that a threshold can name.
+type Count = (&'static str, fn(&RoundReport) -> i64);
+const COUNTS: [Count; 4] = [
+    ("oversold", |report| report.oversold),
+    ("undersold", |report| report.undersold),
+    ("double_charged", |report| report.double_charged),
+    ("sold", |report| report.sold),
+];
+
+const NO_REQUEST: &str = "no such request was counted";
+
+/// A condition on the result of a sale.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) enum Threshold {
+    /// A rule on a count of the audit.
+    Count(Count, Operator, i64),
+    /// A rule on the requests per second, of one kind or of all. goose would count only the time in which the number of users
+    /// is steady, and so judge another rate than the one that the reports show.
+    Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
+    /// A rule on latencies or errors: in the words of goose, and as the reports show it.
+    Goose { rule: String, shown: String },
+}
+
+impl TryFrom<String> for Threshold {
+    type Error = String;
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::parse(&text).ok_or_else(|| {
+            let counts = COUNTS.map(|count| count.0).join(", ");
+            format!(
+                "`{text:.60}` is not a threshold: write `oversold == 0` (the counts are {counts}), \
+                 `p99 < 500` (milliseconds), `error-rate < 1` (percent) or `error-rate == 0`"
+            )
+        })
+    }
+}
+
+impl Threshold {
+    fn parse(text: &str) -> Option<Self> {
+        let (name, operator, value) = condition::parse(text)?;
+        // k6 writes `p(95)`.
+        let name = name.to_lowercase().replace(['(', ')'], "").replace(['-', ' '], "_");
+        if let Some(count) = COUNTS.into_iter().find(|count| count.0 == name) {
+            return Some(Self::Count(count, operator, value.parse().ok()?));
+        }
+        // goose can limit a rule to one request: `p95 < 500 for POST /v1/purchases`.
+        let (value, request) = value.split_at(value.find(" for ").unwrap_or(value.len()));
+        let value = value.replace(' ', "");
+        let is_zero = value.trim_end_matches('%').parse() == Ok(0.0);
+        let name = match name.as_str() {
+            "error_rate" | "errorrate" => "error-rate",
+            // With any other limit, a reader could not tell a number of errors from a rate.
+            "errors" if is_zero => "error-rate",
+            "med" | "median" => "p50",
+            "mean" | "average" => "avg",
+            name => name,
+        };
+        // goose has no `==`. No measurement is negative, so at 0 another operator means the same.
+        let symbol = match operator.symbol {
+            "=" | "==" | "===" if is_zero => "<=",
+            "!=" if is_zero => ">",
+            symbol => symbol,
+        };
+        let in_ms = parse::milliseconds(&value).map(|ms| format!("{name} {symbol} {ms}ms{request}"));
+        let spellings = [text.trim().to_owned(), format!("{name} {symbol} {value}{request}")];
+        let mut spellings = spellings.into_iter().chain(in_ms);
+        let rule = spellings.find(|rule| rule.parse::<goose::threshold::Threshold>().is_ok())?;
+        let shown = if symbol == operator.symbol { rule.clone() } else { text.trim().to_owned() };
+        if name == "rps" {
+            let (_, operator, _) = condition::parse(&rule)?;
+            let request = request.strip_prefix(" for ").map(|request| request.trim().to_owned());
+            return Some(Self::Rate { shown, operator, limit: value.parse().ok()?, request });
+        }
+        Some(Self::Goose { rule, shown })
+    }
+
+    /// Returns the rule if goose judges it.
+    pub(crate) fn rule_of_goose(&self) -> Option<String> {
+        match self {
+            Self::Goose { rule, .. } => Some(rule.clone()),
+            Self::Count(..) | Self::Rate { .. } => None,
+        }
+    }
+
+    /// Judges the threshold by the results of goose, or by the audit. Without its number, it is unknown.
+    pub(crate) fn check(
+        &self,
+        of_goose: &[ThresholdResult],
+        report: &RoundReport,
+        figures: &Figures,
+    ) -> Check {
+        let verdict = |holds| if holds { State::Pass } else { State::Fail };
+        let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
+        match self {
+            Self::Count((name, of), operator, limit) => {
+                let rule = format!("{name} {} {limit}", operator.symbol);
+                let count = of(report) as f64;
+                if !is_counted(name, report) {
+                    return unknown(rule, "the audit could not count");
+                }
+                let holds = operator.holds(count, *limit as f64);
+                if let Some(why) = why_untested(name, figures).filter(|_| holds && count == 0.0) {
+                    return Check::threshold(rule, State::Untested, why.to_owned(), Some(count));
+                }
+                Check::threshold(rule, verdict(holds), count.to_string(), Some(count))
+            }
+            Self::Rate { shown, operator, limit, request } => {
+                let requests = match request {
+                    Some(key) => figures.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
+                    None => Some(&figures.total).filter(|total| total.count > 0),
+                };
+                let Some(per_s) = requests.map(|requests| requests.per_s) else {
+                    return unknown(shown.clone(), NO_REQUEST);
+                };
+                let observed = format!("{} per second", rate(per_s));
+                Check::threshold(shown.clone(), verdict(operator.holds(per_s, *limit)), observed, Some(per_s))
+            }
+            Self::Goose { rule, shown } => {
+                let Some(result) = of_goose.iter().find(|result| result.rule == *rule) else {
+                    return unknown(shown.clone(), "goose has not judged it");
+                };
+                if result.value.is_none() {
+                    return unknown(shown.clone(), NO_REQUEST);
+                }
+                if rule.starts_with("error") && figures.prevented > 0 && result.value > Some(0.0) {
+                    return unknown(shown.clone(), "--co-mitigation has added requests that were not sent");
+                }
+                // goose rounds one error in 100,000 requests to 0%.
+                let is_rounded = result.observed == "0%" && result.value > Some(0.0);
+                let observed = if is_rounded { "above 0%" } else { &result.observed };
+                Check::threshold(shown.clone(), verdict(result.passed), observed.to_owned(), result.value)
+            }
+        }
+    }
+
+    /// Corrects the check of a sale that was stopped before its end. A verdict stays only if the rest of the sale could not
+    /// have changed it.
+    pub(crate) fn when_cut_short(&self, check: Check) -> Check {
+        let is_settled = match self {
+            // A count only grows, so it stays above a limit that it has passed.
+            Self::Count(_, _, limit) => check.value > Some(*limit as f64),
+            // So does the longest time, and an error does not go away.
+            Self::Goose { rule, .. } => {
+                let rule = rule.replace(' ', "");
+                let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
+                check.verdict == State::Fail && (rule.starts_with("max<") || forbids_errors)
+            }
+            Self::Rate { .. } => false,
+        };
+        if is_settled || !matches!(check.verdict, State::Pass | State::Fail) {
+            return check;
+        }
+        let observed = format!("it was {} when the sale was stopped", check.observed);
+        Check { verdict: State::Incomplete, observed, ..check }
+    }
+}
+
+/// Returns why a count of 0 proves nothing: the sale has given this damage no chance.
+fn why_untested(name: &str, figures: &Figures) -> Option<&'static str> {
+    match (name, figures.tickets?) {
+        ("oversold", tickets) if tickets.contested == 0 => Some("no buyers have competed for a last seat"),
+        ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click has tested it"),
+        _ => None,
+    }
+}
+
+/// Whether the audit knows a count. `undersold` belongs to the promise I10, which needs more records than the others.
+fn is_counted(name: &str, report: &RoundReport) -> bool {
+    let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
+    report.is_counted() && (name != "undersold" || knows_refusals)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_threshold_is_read_as_people_type_it() {
+        assert!(matches!(
+            Threshold::parse("oversold==0"),
+            Some(Threshold::Count(("oversold", _), Operator { symbol: "==", .. }, 0))
+        ));
+        assert!(matches!(
+            Threshold::parse("Sold >=5"),
+            Some(Threshold::Count(("sold", _), Operator { symbol: ">=", .. }, 5))
+        ));
+        for (typed, rule) in [
+            ("p(95)<500", "p95 < 500"),
+            ("max<1m30s", "max < 90000ms"),
+            ("error_rate<1%", "error-rate < 1%"),
+            ("error-rate == 0", "error-rate <= 0"),
+            ("Error rate = 0.0 %", "error-rate <= 0.0%"),
+            ("errors===0", "error-rate <= 0"),
+            ("error-rate != 0", "error-rate > 0"),
+            ("median < 1.5 s", "p50 < 1.5s"),
+            ("error-rate==0 for POST /v1/purchases", "error-rate <= 0 for POST /v1/purchases"),
+        ] {
+            assert_eq!(Threshold::parse(typed).expect(typed).rule_of_goose().expect(typed), rule);
+        }
+        for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s", "error-rate == 5", "errors < 5"]
+        {
+            assert!(Threshold::parse(wrong).is_none(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The result of a comparison, as `report.json` has it.
+
+use buyers::failover::Failover;
+use buyers::{StrategyReport, judge};
+use serde::Serialize;
+use service_kit::Machine;
+use ticketing_types::Strategy;
+use ticketing_types::audit::Verdict;
+
+use super::build_profiles::Profiles;
+use super::timeline::Timeline;
+use super::traffic::Curve;
+use crate::experiment::Experiment;
+
+/// The content of `report.json`.
+#[derive(Debug, Clone, Serialize)]
+pub struct Comparison {
+    /// The version of this program, and the profile of its build.
+    pub version: String,
+    /// The profiles of both programs. Figures of a debug build say nothing about speed.
+    pub profiles: Profiles,
+    /// The machine.
+    pub machine: Machine,
+    /// The settings of the rounds, and the shop, in a sentence.
+    pub settings: String,
+    /// The experiments that were run.
+    pub experiments: Vec<ExperimentReport>,
+    /// The sides of the experiment "the last tickets": one per strategy.
+    pub strategies: Vec<StrategyReport>,
+    /// The sales in the first round of each strategy.
+    pub timelines: Vec<Timeline>,
+}
+
+/// The result of an experiment.
+#[derive(Debug, Clone, Serialize)]
+pub struct ExperimentReport {
+    /// The experiment.
+    pub name: Experiment,
+    /// What happens in it, in a few words.
+    pub scenario: String,
+    /// The one thing that differs between its sides.
+    pub differs: &'static str,
+    /// The settings that its sides share.
+    pub same: String,
+    /// Its sides.
+    pub sides: Vec<SideReport>,
+    /// The cut, the election and the sales, if the experiment has cut off the lock's leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<Failover>,
+    /// The oversold events at each rate, in the experiment `traffic`. Each of its sides has one round for each rate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<Curve>,
+}
+
+impl ExperimentReport {
+    /// Describes the change of the lock's leader, if the sale has continued after one.
+    pub(crate) fn election(&self) -> Option<&str> {
+        let check = self.sides.first()?.result.rounds.first()?.checks.get(judge::ELECTION)?;
+        (check.verdict == Verdict::Pass).then_some(&check.detail)
+    }
+
+    /// A sale that has not continued has no such figure, because its last pause has not ended.
+    pub(crate) fn longest_pause_s(&self) -> Option<f64> {
+        self.election().and(self.failover.as_ref()?.longest_pause).map(|pause| pause.length_ms / 1000.0)
+    }
+
+    pub(crate) fn description(&self) -> String {
+        let text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
+        let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
+        match self.name {
+            Experiment::LastTickets if has(Strategy::RaftUnfenced) && has(Strategy::Raft) => {
+                text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's version."
+            }
+            Experiment::LastTickets | Experiment::Traffic if has(Strategy::Raft) => {
+                text + " raft is the lock and a check of the fencing token and the row's version."
+            }
+            Experiment::LeaderFails => format!("{}.", self.same),
+            _ => text,
+        }
+    }
+}
+
+/// The result of one side of an experiment.
+#[derive(Debug, Clone, Serialize)]
+pub struct SideReport {
+    /// Its value of the setting that differs.
+    pub setting: &'static str,
+    /// Its verdict and its rounds.
+    #[serde(flatten)]
+    pub result: StrategyReport,
+}

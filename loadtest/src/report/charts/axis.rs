@@ -1,0 +1,97 @@
+//! An axis of a chart. Most begin at 0, and end at a round number.
+
+/// More labels would touch each other on a phone.
+const STEPS_MAX: f64 = 6.0;
+
+pub(crate) struct Axis {
+    /// What is measured, with its unit.
+    pub(crate) label: &'static str,
+    ticks: Vec<f64>,
+    end: f64,
+    scale: Scale,
+}
+
+#[derive(Clone, Copy)]
+enum Scale {
+    Linear,
+    /// Equal distances are equal factors, from 1 on.
+    Logarithmic,
+    /// The same for each value plus 1, so that 0 has a place.
+    LogarithmicFromZero,
+}
+
+impl Axis {
+    /// Returns an axis that has room for all these values. Its ticks are whole numbers.
+    pub(crate) fn new(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
+        Self::rounded(label, values.into_iter().fold(1.0, f64::max), 0)
+    }
+
+    /// Like [`Axis::new`], but small values get ticks with decimals.
+    pub(crate) fn with_fractions(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
+        Self::rounded(label, values.into_iter().fold(0.001, f64::max), -3)
+    }
+
+    /// Returns an axis that ends at this value, and not at a tick.
+    pub(crate) fn until(label: &'static str, end: f64) -> Self {
+        let mut axis = Self::with_fractions(label, [end]);
+        let end = end.max(0.001);
+        axis.ticks.retain(|tick| *tick <= end);
+        Self { end, ..axis }
+    }
+
+    /// Returns an axis from 1 to the last tick, on which equal distances are equal factors.
+    pub(crate) fn logarithmic(label: &'static str, ticks: &[f64]) -> Self {
+        Self { label, ticks: ticks.to_vec(), end: ticks[ticks.len() - 1], scale: Scale::Logarithmic }
+    }
+
+    /// Returns an axis with the ticks 0, 1, 10, 100 and so on. A small value on it does not look like 0.
+    pub(crate) fn powers_of_ten(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
+        let last_power = values.into_iter().fold(10.0, f64::max).log10().ceil() as i32;
+        let powers = (0..=last_power).map(|power| 10_f64.powi(power));
+        let ticks = [0.0].into_iter().chain(powers).collect();
+        Self { label, ticks, end: 10_f64.powi(last_power), scale: Scale::LogarithmicFromZero }
+    }
+
+    fn rounded(label: &'static str, highest: f64, lowest_power: i32) -> Self {
+        let mut steps =
+            (lowest_power..12).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
+        let step = steps.find(|step| highest / step <= STEPS_MAX).unwrap_or(highest);
+        // Three times 0.1 would be printed with 17 digits.
+        let tick = |n| (f64::from(n) * step * 1000.0).round() / 1000.0;
+        let last = (highest / step).ceil() as u32;
+        Self { label, ticks: (0..=last).map(tick).collect(), end: tick(last), scale: Scale::Linear }
+    }
+
+    /// Returns the position of a value, in percent of the axis.
+    pub(crate) fn percent(&self, value: f64) -> f64 {
+        let share = match self.scale {
+            Scale::Linear => value / self.end,
+            Scale::Logarithmic => value.log(self.end),
+            Scale::LogarithmicFromZero => value.ln_1p() / self.end.ln_1p(),
+        };
+        (share * 10_000.0).round() / 100.0
+    }
+
+    /// Returns the value and the position of each tick.
+    pub(crate) fn ticks(&self) -> Vec<(f64, f64)> {
+        self.ticks.iter().map(|&value| (value, self.percent(value))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_axis_ends_at_the_next_round_number() {
+        for (highest, end) in [(0.0, 1.0), (4.8, 5.0), (120.0, 120.0), (121.0, 150.0), (9_001.0, 10_000.0)] {
+            assert_eq!(Axis::new("", [highest]).ticks().last(), Some(&(end, 100.0)));
+        }
+    }
+
+    #[test]
+    fn the_axis_of_a_short_run_has_decimals_and_ends_with_the_run() {
+        assert_eq!(Axis::until("", 0.4).ticks()[3], (0.3, 75.0));
+        assert_eq!(Axis::until("", 35.0).ticks().last(), Some(&(30.0, 85.71)));
+    }
+}

@@ -1,0 +1,7 @@
+//! Draws the charts of the HTML reports: their axes, the widths of bars, and the SVG paths of lines.
+//!
+//! The markup around them is in `templates/charts.html`.
+
+pub(crate) mod axis;
+pub(crate) mod bars;
+pub(crate) mod lines;

@@ -1,0 +1,323 @@
+//! The verdict on the experiment `traffic`, its story and its table.
+
+use buyers::StrategyVerdict;
+use service_kit::table_of_numbers;
+use ticketing_types::plural;
+
+use crate::cli::CommandLine;
+use crate::judge::comparison::finding::Finding;
+use crate::judge::conclusion::State;
+use crate::judge::story::{Next, Story};
+use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::traffic::{BUYERS, Curve, Estimate, Measured, Point};
+use crate::report::wrap::wrap;
+
+const RULE: &str = "tickets too many ≈ seats × buyers per second × time from read to write";
+
+const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A shop that \
+    checks and then subtracts (\"free - 1\"), or counts and then inserts, has its race only at the last seats.";
+
+/// The delay that the ending suggests, in milliseconds.
+const SUGGESTED_DELAY_MS: u32 = 20;
+
+impl Curve {
+    /// Returns the verdict of the experiment, which has this curve.
+    pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
+        let has = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
+        let known = self.known().count();
+        let (outcome, short) = match self.first_damage() {
+            _ if has(StrategyVerdict::Fail) => (State::Fail, "the lock has not kept its promise".to_owned()),
+            _ if has(StrategyVerdict::Unknown) => {
+                (State::Unknown, "records or answers are missing".to_owned())
+            }
+            // A slow machine may miss a rate, and still shows the curve.
+            _ if 2 * known <= self.points.len() => (State::Unknown, "too few rates were measured".to_owned()),
+            None => (State::Untested, "no ticket was too many without the lock either".to_owned()),
+            Some((point, _)) => (State::Pass, point.in_words()),
+        };
+        let answer = match outcome {
+            State::Pass => format!("It can: {short}."),
+            _ => format!("This run cannot answer the question: {short}."),
+        };
+        let unknown = self.points.len() - known;
+        let note = (unknown > 0).then(|| format!("; {} unknown", plural(unknown, "rate")));
+        Finding { outcome, answer, short: short + &note.unwrap_or_default() }
+    }
+
+    /// Says what the experiment has shown. `line` is the command of this run.
+    pub(crate) fn story(&self, report: &ExperimentReport, is_slow_shop: bool, line: CommandLine) -> Story {
+        let Finding { outcome, answer, .. } = self.finding(report);
+        let with_delay = || {
+            let line = line
+                .clone()
+                .for_same_shop_with(&["quick", "rates", "capacity"])
+                .with("experiments", "traffic");
+            Next::new(
+                "To see a shop that is slower between read and write",
+                &line.with("widen-ms", SUGGESTED_DELAY_MS),
+            )
+        };
+        match (outcome, self.first_damage()) {
+            (State::Pass, Some((point, in_hall))) => {
+                let next = if line.has("widen-ms") {
+                    Next::new(
+                        "To compare this with a shop without the delay",
+                        &line.clone().without(&["widen-ms"]),
+                    )
+                } else {
+                    with_delay()
+                };
+                Story {
+                    happened: self.damage_in_words(point, in_hall),
+                    why: self.rule(point, is_slow_shop),
+                    next,
+                }
+            }
+            (State::Untested, _) => Story {
+                happened: "The shop oversold nothing, with the lock or without it.".to_owned(),
+                why: vec![
+                    "That does not make it safe without a lock: its races were too rare for this run."
+                        .to_owned(),
+                ],
+                next: with_delay(),
+            },
+            (State::Fail, _) => crate::judge::comparison::story::story(std::slice::from_ref(report), line),
+            _ => Story {
+                happened: answer,
+                why: crate::judge::comparison::story::reasons(std::slice::from_ref(report)),
+                next: Next::details(line),
+            },
+        }
+    }
+
+    fn damage_in_words(&self, point: &Point, in_hall: Estimate) -> String {
+        let [from, to] = in_hall.between.map(amount);
+        format!(
+            "Without a lock, the shop sold too many tickets at {} per second. At that rate, a hall of {} would sell about {} \
+             too many. This is an estimate, between {from} and {to}. With the lock, it oversold nothing.",
+            plural(point.rate, "buyer"),
+            plural(grouped(self.hall_seats.into()), "seat"),
+            amount(in_hall.mean)
+        )
+    }
+
+    /// Explains the damage at this rate, which is the lowest one with damage.
+    fn rule(&self, point: &Point, is_slow_shop: bool) -> Vec<String> {
+        let time = point.none.race_ms.map(|ms| {
+            let build = if is_slow_shop { " in this slow debug build" } else { "" };
+            format!("That time was about {:.4} s{build}. ", ms / 1000.0)
+        });
+        let mut why = vec![
+            "This is expected: if two sales overlap, one overwrites the other's count. So:".to_owned(),
+            format!("  {RULE}"),
+            time.unwrap_or_default() + WHERE_IT_HOLDS,
+        ];
+        if self.known().any(|lower| lower.rate < point.rate) {
+            why.push("A lower rate is not safe: its races were only too rare for this run.".to_owned());
+        }
+        why
+    }
+
+    fn known(&self) -> impl Iterator<Item = &Point> {
+        self.points.iter().filter(|point| point.none.unknown.is_none() && point.raft.unknown.is_none())
+    }
+
+    /// Returns the lowest rate with damage, and its estimate for the hall.
+    fn first_damage(&self) -> Option<(&Point, Estimate)> {
+        let estimates = self.known().filter_map(|point| Some((point, point.none.too_many_in_hall?)));
+        estimates.into_iter().find(|(_, in_hall)| in_hall.mean > 0.0)
+    }
+
+    /// Returns the table with its title, for a screen of 80 columns.
+    pub(crate) fn text(&self) -> String {
+        const TITLE: &str = "Tickets too many for each 1,000 seats, and the median time to get a ticket:";
+        let heads = [
+            "buyers per\nsecond",
+            "too many,\nno lock",
+            "95 % sure\nbetween",
+            "too many,\nwith lock",
+            "time,\nno lock",
+            "time,\nwith lock",
+            "the lock\nadds",
+        ];
+        let mut table = table_of_numbers(heads, 0);
+        self.points.iter().for_each(|point| _ = table.add_row(point.cells()));
+        let notes: String = self.notes().iter().map(|note| wrap(note, 2)).collect();
+        format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
+    }
+
+    pub(crate) fn method(&self) -> String {
+        format!(
+            "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together always get {} buyers \
+             per second. An event that has not sold out counts with the tickets that it has not subtracted from its stock. \
+             Compare the times at the low rates: at the high ones, the shop without a lock also sells more tickets.",
+            self.seats, self.load
+        )
+    }
+
+    /// Says why cells are unknown, and which ones understate the damage.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let sides = self
+            .points
+            .iter()
+            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "with lock", &it.raft)]);
+        let note = |(rate, name, side): (_, _, &Measured)| {
+            side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
+        };
+        let mut notes: Vec<_> = sides.filter_map(note).collect();
+        if self.known().any(|point| point.rate > self.load) {
+            notes.push(format!(
+                "This test keeps a rate above {} only for a moment. A long rush can be worse.",
+                self.load
+            ));
+        }
+        notes
+    }
+}
+
+impl Point {
+    fn in_words(&self) -> String {
+        let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
+        format!(
+            "at {} per second, the shop sold {} tickets too many for each 1,000 seats without the lock, and none with it",
+            plural(self.rate, "buyer"),
+            amount(too_many)
+        )
+    }
+
+    /// Returns the row of the table.
+    pub(crate) fn cells(&self) -> [String; 7] {
+        let Self { rate, none, raft, .. } = self;
+        let too_many =
+            |side: &Measured| side.too_many_per_1000.map_or("unknown".to_owned(), |it| amount(it.mean));
+        let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
+        let time = |side: &Measured| side.purchase_ms.map_or("–".to_owned(), |_| side.time() + " ms");
+        // From the rounded times, so that a reader gets the same difference.
+        let tenths = |side: &Measured| side.time().parse::<f64>().ok();
+        let added =
+            tenths(raft).zip(tenths(none)).map_or("–".to_owned(), |(a, b)| format!("{:.1} ms", a - b));
+        [rate.to_string(), too_many(none), range, too_many(raft), time(none), time(raft), added]
+    }
+}
+
+impl Measured {
+    fn time(&self) -> String {
+        self.purchase_ms.map(|ms| format!("{ms:.1}")).unwrap_or_default()
+    }
+}
+
+/// Formats an expected number of tickets. Only exactly 0 is written as 0, because that would mean "safe".
+fn amount(tickets: f64) -> String {
+    match tickets {
+        0.0 => "0".to_owned(),
+        ..0.05 => format!("{tickets:.*}", -tickets.log10().floor() as usize),
+        ..10.0 => format!("{tickets:.1}"),
+        _ => grouped(tickets.round() as u64),
+    }
+}
+
+/// Writes 2000 as `2,000`.
+fn grouped(number: u64) -> String {
+    indicatif::HumanCount(number).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use buyers::StrategyReport;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+    use ticketing_types::Strategy;
+
+    use super::*;
+    use crate::cli::Typed;
+    use crate::experiment::Experiment;
+    use crate::measurements::traffic::Stock;
+    use crate::report::SideReport;
+    use crate::report::wrap::WIDTH;
+
+    /// Returns 100 events with 20 seats, of which so many have sold one ticket too many.
+    fn measured(oversold: u32, purchase_ms: f64) -> Measured {
+        let events: Vec<_> = (0..100).map(|n| Stock { taken: 20, too_many: (n < oversold).into() }).collect();
+        Measured { race_ms: Some(1.6), ..Measured::of(&events, oversold, purchase_ms, 2000) }
+    }
+
+    fn report(verdict: StrategyVerdict, curve: &Curve) -> ExperimentReport {
+        let result = StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
+        let sides = vec![SideReport { setting: "raft", result }];
+        let (scenario, same) = Default::default();
+        let traffic = Some(curve.clone());
+        ExperimentReport {
+            name: Experiment::Traffic,
+            scenario,
+            differs: "",
+            same,
+            sides,
+            failover: None,
+            traffic,
+        }
+    }
+
+    #[test]
+    fn the_story_has_the_hall_and_the_rule_and_calls_no_rate_safe() {
+        let points = [(1, 0), (3, 9), (10, 30), (30, 60), (100, 90), (1000, 100)];
+        let points = points.map(|(rate, n)| Point {
+            rate,
+            events: 100,
+            none: measured(n, 7.0),
+            raft: measured(0, 9.0),
+        });
+        let curve = Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into() };
+        let story =
+            curve.story(&report(StrategyVerdict::Pass, &curve), false, Typed::default().line_of("compare"));
+        let hall = "at 3 buyers per second. At that rate, a hall of 2,000 seats would sell about 9.0 too many. \
+                    This is an estimate, between 4.1 and 17.";
+        assert!(story.happened.contains(hall), "{}", story.happened);
+        let why = story.why.join(" ");
+        for words in
+            [RULE, "0.0016 s", "overwrites the stock", "only at the last seats", "A lower rate is not safe"]
+        {
+            assert!(why.contains(words), "{words}: {why}");
+        }
+        assert_eq!(curve.points[0].cells()[..4], ["1", "0", "0–1.8", "0"]);
+        assert_eq!([0.0, 0.0016, 0.04, 0.06, 1234.5].map(amount), ["0", "0.002", "0.04", "0.1", "1,235"]);
+    }
+
+    #[test]
+    fn the_lock_passes_only_with_damage_on_the_other_side_and_most_rates_measured() {
+        let mut seen = Vec::new();
+        for seed in 0..400 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let (missed, has_damage) = (random.random_range(0..=6), random.random_bool(0.7));
+            let verdicts = [StrategyVerdict::Fail, StrategyVerdict::Unknown, StrategyVerdict::Pass];
+            let verdict = verdicts[random.random_range(0..5).min(2)];
+            let points = (0..6).map(|n| {
+                // Damage at a rate that was missed proves nothing about the lock.
+                let oversold = if has_damage || n < missed { random.random_range(1..=100) } else { 0 };
+                let mut sides = [measured(oversold, 1234.56), measured(0, 1300.0)];
+                if n < missed {
+                    sides[random.random_range(0..2)] = Measured::unknown("it could not keep up".to_owned());
+                }
+                let [none, raft] = sides;
+                Point { rate: 1000 - 6 + n, events: 100, none, raft }
+            });
+            let curve = Curve { load: 1000, seats: 20, hall_seats: 2000, points: points.collect() };
+            let report = report(verdict, &curve);
+            let expected = match verdict {
+                StrategyVerdict::Fail => State::Fail,
+                _ if verdict == StrategyVerdict::Unknown || missed >= 3 => State::Unknown,
+                _ if has_damage => State::Pass,
+                _ => State::Untested,
+            };
+            assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
+            let story = curve.story(&report, false, Typed::default().line_of("compare"));
+            assert_eq!(story.happened.contains("would sell about"), expected == State::Pass, "{story:?}");
+            assert_eq!(story.happened.contains("broken a promise"), expected == State::Fail, "{story:?}");
+            assert_eq!(curve.notes().len(), missed as usize);
+            assert!(curve.text().lines().all(|line| line.chars().count() <= WIDTH), "{}", curve.text());
+            seen.push(expected);
+        }
+        assert!(
+            [State::Fail, State::Unknown, State::Pass, State::Untested].iter().all(|it| seen.contains(it))
+        );
+    }
+}

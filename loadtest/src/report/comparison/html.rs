@@ -1,0 +1,78 @@
+//! `report.html`: a single file without scripts, fonts or requests to other hosts, for a projector and for a phone.
+//!
+//! `bars` and `plots` calculate the charts, and `run` is the page of a sale or a script. The folder `templates` has the markup, which escapes all text.
+
+use askama::Template;
+
+use super::summary::Summary;
+use crate::experiment::Experiment;
+use crate::judge::conclusion::{Conclusion, Kind, State};
+use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::timeline::Timeline;
+use crate::report::charts::bars::Chart;
+use crate::report::charts::lines::Plot;
+
+#[derive(Template)]
+#[template(path = "report.html")]
+struct Page<'a> {
+    comparison: &'a Comparison,
+    banner: String,
+    /// In the order of the table.
+    experiments: Vec<&'a ExperimentReport>,
+    summary: Summary,
+    sold: Chart,
+    lock_price: Chart,
+    waiting: Chart,
+    timelines: Vec<&'a Timeline>,
+}
+
+/// Returns the page.
+pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
+    let ran: Vec<_> = comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
+    let mut experiments: Vec<_> = comparison.experiments.iter().collect();
+    experiments.sort_by_key(|it| (it.name == Experiment::Traffic, !it.name.is_about_seats()));
+    let page = Page {
+        comparison,
+        experiments,
+        // Each experiment has its own section, so the banner names only those that prevent a pass.
+        banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
+        summary: Summary::of(&comparison.experiments),
+        sold: Chart::sold(&ran),
+        lock_price: Chart::lock_price(&ran),
+        waiting: Chart::waiting(&ran),
+        timelines: comparison.timelines.iter().filter(|timeline| !timeline.sales.is_empty()).collect(),
+    };
+    page.to_string()
+}
+
+/// Returns the style of a verdict, or of a cell of the summary.
+fn style_of(words: &str) -> &'static str {
+    match words {
+        "0" | "pass" => "good",
+        "–" => "",
+        "damage" => "bad",
+        _ if words.ends_with("fail") || words.starts_with(|c: char| c.is_ascii_digit()) => "bad",
+        _ => "open",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::measurements::build_profiles::Profiles;
+
+    #[test]
+    fn text_stays_text() {
+        let comparison = Comparison {
+            version: "<script>".to_owned(),
+            profiles: Profiles::with_shop("demo".to_owned()),
+            machine: service_kit::Machine::describe(),
+            settings: "<script>".to_owned(),
+            experiments: Vec::new(),
+            strategies: Vec::new(),
+            timelines: Vec::new(),
+        };
+        let page = page(&comparison, &Conclusion::incomplete(None, "<script>"));
+        assert_eq!((page.matches("<script").count(), page.matches("&#60;script").count()), (0, 3));
+    }
+}

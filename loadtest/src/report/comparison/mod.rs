@@ -1,0 +1,47 @@
+//! Writes `report.json` and `report.html`.
+
+mod cells;
+mod curve;
+pub(super) mod details;
+mod html;
+pub(super) mod summary;
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use kit_output::errln;
+use serde::Serialize;
+
+use super::reserved_files::{self, Format, ReportFile};
+use crate::cli::Typed;
+use crate::judge::conclusion::Conclusion;
+use crate::measurements::comparison::Comparison;
+
+/// The content of `report.json`.
+#[derive(Serialize)]
+struct Report<'a> {
+    result: &'a Conclusion,
+    #[serde(flatten)]
+    comparison: &'a Comparison,
+}
+
+/// Writes both files of a comparison without thresholds, and names them on the standard error.
+pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
+    let files = files(folder);
+    let conclusion = comparison.conclude(None, Typed::default().line_of("compare"));
+    reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
+    files.iter().for_each(|file| errln!("wrote {}", file.path.display()));
+    Ok(())
+}
+
+/// Returns the JSON file and the page.
+pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
+    [("report.json", Format::Json), ("report.html", Format::Html)]
+        .map(|(name, format)| ReportFile::new(folder.join(name), format))
+}
+
+/// Returns what the [`files`] contain.
+pub(crate) fn contents(comparison: &Comparison, result: &Conclusion) -> anyhow::Result<[String; 2]> {
+    let json = serde_json::to_string_pretty(&Report { result, comparison });
+    Ok([json.context("cannot write the report as JSON")?, html::page(comparison, result)])
+}

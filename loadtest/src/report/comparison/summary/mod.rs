@@ -1,0 +1,211 @@
+//! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock and its check.
+//!
+//! A 0 in this table says "this protection has worked". So it is shown only if the audit has counted, the requests have
+//! competed, and the side without the protection, if there is one, has done damage. Otherwise a word takes its place.
+
+use std::collections::BTreeSet;
+
+use buyers::{RoundReport, StrategyReport, StrategyVerdict};
+use comfy_table::ContentArrangement;
+use service_kit::table_of_numbers;
+use ticketing_types::audit::Verdict;
+
+use super::cells::{NOT_RUN, range, refused};
+use crate::experiment::Experiment;
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::traffic::Curve;
+use crate::report::wrap::{WIDTH, wrap};
+
+/// The strategies that have a column.
+const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
+
+/// The words of the cells, and what they mean. "untested" has several causes, so each experiment explains it.
+const WORDS: [(&str, &str); 3] = [
+    ("fail", "a promise was broken"),
+    ("unknown", "the evidence for a verdict is missing"),
+    ("skipped", "the shop cannot run this side"),
+];
+
+/// The main result of a comparison.
+pub(super) struct Summary {
+    /// The kinds of damage that have rows.
+    pub(super) groups: Vec<(&'static str, Vec<Row>)>,
+    /// The sides that have no column, and the meaning of words in the cells.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) struct Row {
+    pub(super) label: String,
+    pub(super) service: &'static str,
+    /// The damage under each of the [`COLUMNS`].
+    pub(super) damage: [String; 3],
+    /// Writes that the check of `raft` has refused.
+    pub(super) refused: String,
+}
+
+impl Summary {
+    pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
+        let mut groups = vec![("seats oversold", Vec::new()), ("cards charged twice", Vec::new())];
+        let mut notes = Vec::new();
+        // The experiment `traffic` has its own table.
+        let experiments: Vec<_> = experiments.iter().filter(|it| it.traffic.is_none()).collect();
+        for experiment in &experiments {
+            let group = &mut groups[usize::from(!experiment.name.is_about_seats())].1;
+            for (label, sides) in experiment.rows() {
+                let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
+                if COLUMNS.iter().any(|&column| side(column).is_some()) {
+                    let service = experiment.name.service();
+                    group.push(Row {
+                        label: label.clone(),
+                        service,
+                        damage: COLUMNS
+                            .map(|column| side(column).map_or(NOT_RUN.into(), |side| experiment.cell(side))),
+                        refused: side("raft").map_or(NOT_RUN.into(), |side| refused(&side.result, service)),
+                    });
+                }
+                let others = sides.iter().filter(|side| !COLUMNS.contains(&experiment.protection(side)));
+                let others: Vec<_> = others
+                    .map(|side| format!("{} {}", experiment.protection(side), experiment.cell(side)))
+                    .collect();
+                if !others.is_empty() {
+                    let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Charged twice" };
+                    notes.push(format!("{damage} when {label}: {}.", others.join(", ")));
+                }
+            }
+        }
+        groups.retain(|(_, rows)| !rows.is_empty());
+        let cells: BTreeSet<_> =
+            experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.cell(side))).collect();
+        let used = WORDS.iter().filter(|(word, _)| cells.iter().any(|cell| cell.ends_with(word)));
+        notes.extend(used.map(|(word, meaning)| format!("{word}: {meaning}.")));
+        for experiment in experiments {
+            notes.extend(experiment.notes_on_untested());
+            notes.extend(experiment.note_on_other_damage());
+        }
+        Self { groups, notes }
+    }
+}
+
+/// Returns the table of `traffic`, the main table, and its notes, for a screen of 80 columns.
+pub fn summary(experiments: &[ExperimentReport]) -> String {
+    let Summary { groups, notes } = Summary::of(experiments);
+    let curves = experiments.iter().filter_map(|experiment| experiment.traffic.as_ref().map(Curve::text));
+    let curves: String = curves.collect();
+    let notes: String = notes.iter().map(|note| wrap(note, 2)).collect();
+    if groups.is_empty() {
+        return curves + &notes;
+    }
+    let heads = ["\nexperiment", "\nservice", "no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"];
+    let mut table = table_of_numbers(heads, 2);
+    // The padding of the last column is not printed.
+    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
+    for (damage, rows) in groups {
+        table.add_row([format!("{damage}:")]);
+        for Row { label, service, damage, refused } in rows {
+            table.add_row(
+                [format!("  {label}"), service.to_owned()].into_iter().chain(damage).chain([refused]),
+            );
+        }
+    }
+    format!("{curves}\n{}\n{notes}", table.trim_fmt())
+}
+
+impl ExperimentReport {
+    /// Returns the label and the sides of each row. The sides of a lost reply have the same lock, so each has its own row.
+    fn rows(&self) -> Vec<(String, &[SideReport])> {
+        if self.name != Experiment::LostReply {
+            return vec![(self.scenario.clone(), &self.sides)];
+        }
+        self.sides
+            .chunks(1)
+            .map(|side| (format!("{}, {} keys", self.scenario, side[0].setting), side))
+            .collect()
+    }
+
+    /// Returns the strategy of the service that this experiment tests.
+    fn protection(&self, side: &SideReport) -> &'static str {
+        match self.name {
+            Experiment::LostReply => side
+                .result
+                .rounds
+                .first()
+                .and_then(|round| round.charge_strategy)
+                .map_or("raft", |it| it.name()),
+            _ => side.setting,
+        }
+    }
+
+    fn damage(&self, round: &RoundReport) -> i64 {
+        if self.name.is_about_seats() { round.oversold } else { round.double_charged }
+    }
+
+    /// Returns the damage of a side, from its best to its worst round.
+    pub(crate) fn cell(&self, side: &SideReport) -> String {
+        let StrategyReport { verdict, rounds, .. } = &side.result;
+        if self.has_damage(side) {
+            let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
+            let damage = range(counted.map(|round| self.damage(round)));
+            return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
+        }
+        match verdict {
+            StrategyVerdict::Skipped => "skipped",
+            StrategyVerdict::Fail => "fail",
+            StrategyVerdict::Unknown => "unknown",
+            _ if !rounds.iter().all(is_known) => "unknown",
+            _ if self.why_untested(side).is_some() => "untested",
+            _ => "0",
+        }
+        .to_owned()
+    }
+
+    pub(crate) fn has_damage(&self, side: &SideReport) -> bool {
+        side.result.rounds.iter().any(|round| self.damage(round) > 0)
+    }
+
+    /// Returns why a side without damage has not shown that its protection works.
+    fn why_untested(&self, side: &SideReport) -> Option<&'static str> {
+        let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
+        if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
+            return Some("there were seats for all buyers who were served, so no seat could be oversold");
+        }
+        let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
+        let rounds = &unprotected.result.rounds;
+        if self.has_damage(unprotected) {
+            None
+        } else if rounds.is_empty() || !rounds.iter().all(is_known) {
+            Some("the side without the protection has no result to compare with")
+        } else if self.name.is_about_seats() {
+            Some("in this run, no seat was oversold without the protection either")
+        } else {
+            Some("in this run, no card was charged twice without the protection either")
+        }
+    }
+
+    fn notes_on_untested(&self) -> BTreeSet<String> {
+        let untested = self.sides.iter().filter(|side| self.cell(side) == "untested");
+        let causes = untested.filter_map(|side| self.why_untested(side));
+        causes.map(|why| format!("untested ({}): {why}.", self.scenario)).collect()
+    }
+
+    /// Names the sides whose race did damage of another kind than their row counts, such as a wrong number of free seats.
+    fn note_on_other_damage(&self) -> Option<String> {
+        let raced = self.sides.iter().filter(|side| side.result.verdict == StrategyVerdict::RaceReproduced);
+        let sides: Vec<_> = raced.filter(|side| !self.has_damage(side)).map(|side| side.setting).collect();
+        (!sides.is_empty()).then(|| {
+            format!(
+                "damage ({}): with \"{}\", the race did another kind of damage, which this summary does not \
+                 count. The section \"{}\" of the report names it.",
+                self.scenario,
+                sides.join("\" and \""),
+                self.name.title()
+            )
+        })
+    }
+}
+
+fn is_known(round: &RoundReport) -> bool {
+    round.checks.values().all(|check| check.verdict != Verdict::Unknown)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,236 @@
+use buyers::failover::{Failover, Pause};
+use buyers::judge;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use serde_json::json;
+
+use super::*;
+use crate::cli::CompareArgs;
+use crate::commands::compare::round_plans;
+
+const CASES: u64 = 300;
+
+/// How the rounds of a side have ended.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Ending {
+    Clean,
+    Damage,
+    BrokenPromise,
+    /// One round has a check without a result, and another check has failed as expected.
+    PartlyUnknown,
+    Unknown,
+    /// There were seats for all buyers.
+    NoShortage,
+    Skipped,
+}
+use Ending::*;
+
+const ENDINGS: [Ending; 10] =
+    [Clean, Clean, Clean, Damage, Damage, BrokenPromise, PartlyUnknown, Unknown, NoShortage, Skipped];
+
+fn round(experiment: Experiment, ending: Ending, damage: i64, refused: Option<u64>) -> RoundReport {
+    let (verdict, check, damage) = match ending {
+        Damage => ("race reproduced", "fail", damage),
+        BrokenPromise => ("fail", "fail", damage),
+        PartlyUnknown => ("race reproduced", "unknown", 0),
+        Unknown => ("unknown", "unknown", 0),
+        _ => ("pass", "pass", 0),
+    };
+    let (oversold, double_charged) = if experiment.is_about_seats() { (damage, 0) } else { (0, damage) };
+    let times = json!({ "p50": 1.0, "p95": 1.0, "p99": 1.0, "max": 1.0 });
+    let refused: serde_json::Map<_, _> =
+        refused.map(|n| (experiment.service().to_owned(), n.into())).into_iter().collect();
+    let round = json!({
+        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable", "capacity": 100, "buyers": 1000,
+        "sold": 100, "sold_out": if ending == NoShortage { 0 } else { 900 }, "oversold": oversold, "undersold": 0,
+        "double_charged": double_charged, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},
+        "wall_ms": 1.0, "purchases_per_s": 1.0, "latency_ms": times, "lock_wait_ms": times, "lost_201": 0,
+        "refused_writes": refused, "checks": { "I2": { "verdict": check, "detail": "" } }, "verdict": verdict, "reason": "",
+    });
+    serde_json::from_value(round).expect("a round")
+}
+
+/// Returns a default experiment whose sides have these rounds.
+fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>) -> ExperimentReport {
+    let args = testkit::parse_flags::<CompareArgs>(["compare"]);
+    let side = |(setting, plan): (_, buyers::Plan)| SideReport {
+        setting,
+        result: judge::strategy(plan.strategy, rounds(setting)),
+    };
+    let sides = round_plans::sides(name, &args).into_iter().map(side).collect();
+    ExperimentReport {
+        name,
+        scenario: round_plans::scenario(name, &args),
+        differs: "",
+        same: String::new(),
+        sides,
+        failover: None,
+        traffic: None,
+    }
+}
+
+#[test]
+fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
+    let (names, mut zeros) = (testkit::parse_flags::<CompareArgs>(["compare"]).experiments, 0);
+    for seed in 0..CASES {
+        let (random, mut all) = (&mut StdRng::seed_from_u64(seed), Vec::new());
+        for &name in &names {
+            let mut endings = Vec::new();
+            let report = experiment(name, |_| {
+                let (ending, count) =
+                    (ENDINGS[random.random_range(0..ENDINGS.len())], random.random_range(1..4));
+                let (odd_one, damage) = (random.random_range(0..count), random.random_range(1..=900));
+                endings.push((ending, damage));
+                let of = |at| if at == odd_one || ending == NoShortage { ending } else { Clean };
+                (0..count)
+                    .filter(|_| ending != Skipped)
+                    .map(|at| round(name, of(at), damage, Some(0)))
+                    .collect()
+            });
+            // The first side has no protection, unless it is the only one.
+            let race_does_damage = endings.len() == 1 || matches!(endings[0].0, Damage | BrokenPromise);
+            check_finding(&report, &endings);
+            for (side, (ending, damage)) in report.sides.iter().zip(endings) {
+                let worst =
+                    if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
+                let expected = match ending {
+                    Damage => worst,
+                    BrokenPromise => format!("{worst} fail"),
+                    PartlyUnknown | Unknown => "unknown".to_owned(),
+                    Skipped => "skipped".to_owned(),
+                    NoShortage if name.is_about_seats() => "untested".to_owned(),
+                    Clean | NoShortage => if race_does_damage { "0" } else { "untested" }.to_owned(),
+                };
+                zeros += u32::from(expected == "0");
+                assert_eq!(report.cell(side), expected, "seed {seed}: {name:?}, {}", side.setting);
+            }
+            all.push(report);
+        }
+        let text = summary(&all);
+        let notes: String = Summary::of(&all).notes.iter().map(|note| wrap(note, 2)).collect();
+        let table = text.strip_suffix(&notes).unwrap();
+        assert!(text.lines().all(|line| line.chars().count() <= 80) && table.lines().count() < 24, "{text}");
+    }
+    assert!(zeros > 100, "only {zeros} cases are right");
+}
+
+/// The line and the answer of an experiment must not claim more than its sides have shown.
+fn check_finding(report: &ExperimentReport, endings: &[(Ending, i64)]) {
+    let (finding, line) =
+        (report.finding(), crate::judge::comparison::story::reasons(std::slice::from_ref(report)).join("\n"));
+    let has = |wanted| endings.iter().any(|(ending, _)| *ending == wanted);
+    let is_unknown = has(Unknown) || has(PartlyUnknown);
+    assert_eq!(finding.outcome.name() == "fail", has(BrokenPromise), "{line}");
+    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(BrokenPromise), "{line}");
+    assert_eq!(line.contains("no round"), has(Skipped), "{line}");
+    let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
+    let is_shown =
+        finding.outcome.name() == "pass" && endings[0].0 == Damage && report.cell(protected) == "0";
+    let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
+    assert_eq!(teaches, is_shown, "{}: {endings:?}", finding.answer);
+
+    let story = story_of(std::slice::from_ref(report));
+    let says = |words| story.happened.contains(words);
+    let has_problem = has(BrokenPromise) || is_unknown;
+    assert_eq!(says("broken a promise"), has(BrokenPromise), "{story:?}");
+    assert_eq!(says("cannot say"), is_unknown && !has(BrokenPromise), "{story:?}");
+    assert_eq!(
+        says("oversold seats") || says("charged cards twice"),
+        has(Damage) && !has_problem,
+        "{story:?}"
+    );
+    assert_eq!(story.why.iter().any(|it| it.contains("damage is expected")), has(Damage) && !has_problem);
+    let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
+    assert!(has_zero || !says("it did not"), "{story:?}");
+    assert_eq!(says("tested no protection"), finding.outcome.name() == "untested", "{story:?}");
+}
+
+fn story_of(experiments: &[ExperimentReport]) -> crate::judge::story::Story {
+    crate::judge::comparison::story::story(experiments, crate::cli::Typed::default().line_of("compare"))
+}
+
+#[test]
+fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_buyers() {
+    let name = Experiment::LeaderFails;
+    let mut round = RoundReport { unserved: 105, ..round(name, NoShortage, 0, None) };
+    round.checks.insert(judge::ELECTION.to_owned(), round.checks["I2"].clone());
+    let mut report = experiment(name, |_| vec![round.clone()]);
+    let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
+    report.failover = Some(Failover { longest_pause, ..Failover::default() });
+    let answer = report.finding().answer;
+    assert!(answer.ends_with("untested; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
+}
+
+#[test]
+fn only_the_json_says_that_a_lost_reply_is_a_race() {
+    let name = Experiment::LostReply;
+    let report =
+        experiment(name, |side| vec![round(name, if side == "fresh" { Damage } else { Clean }, 50, None)]);
+    assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
+    assert!(!crate::report::experiment(&report).contains("race"));
+    assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
+    assert!(story_of(&[report]).why[0].contains("no lock helps after a lost reply"));
+}
+
+#[test]
+fn refused_writes_are_unknown_if_one_round_lacks_them() {
+    let name = Experiment::DoubleClick;
+    for (counts, expected) in
+        [([Some(0), Some(0)], "0"), ([Some(2), Some(7)], "2–7"), ([Some(0), None], "unknown")]
+    {
+        let report = experiment(name, |_| counts.map(|count| round(name, Clean, 0, count)).into());
+        assert_eq!(Summary::of(&[report]).groups[0].1[0].refused, expected);
+    }
+}
+
+#[test]
+fn the_note_on_an_untested_side_names_the_true_cause() {
+    use Experiment::{DoubleClick, LastTickets};
+    for (name, unprotected, others, cause) in [
+        (LastTickets, NoShortage, NoShortage, "there were seats for all"),
+        (LastTickets, Clean, Clean, "no seat was oversold without"),
+        (DoubleClick, Clean, Clean, "no card was charged twice without"),
+        (LastTickets, Unknown, Clean, "has no result"),
+    ] {
+        let report = experiment(name, |side| {
+            vec![round(name, if side == "none" { unprotected } else { others }, 0, None)]
+        });
+        let notes = Summary::of(&[report]).notes.join("\n");
+        assert!(notes.contains(cause) && !notes.contains("damage ("), "{notes}");
+        assert_eq!(notes.matches("untested (").count(), 1, "{notes}");
+    }
+}
+
+#[test]
+fn a_race_that_oversells_nothing_is_not_called_harmless() {
+    let name = Experiment::LastTickets;
+    let report = experiment(name, |side| {
+        vec![RoundReport { sold_out: 0, ..round(name, if side == "none" { Damage } else { Clean }, 0, None) }]
+    });
+    let notes = Summary::of(&[report]).notes.join("\n");
+    assert!(
+        notes.contains("with \"none\", the race did another kind of damage") && !notes.contains("either"),
+        "{notes}"
+    );
+}
+
+#[test]
+fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
+    let threshold = crate::judge::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
+    let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
+    assert_eq!((check.verdict.name(), check.value), ("unknown", None));
+}
+
+#[test]
+fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
+    let report = round(Experiment::LastTickets, Clean, 0, None);
+    for (rule, prevented, verdict) in
+        [("error-rate<9", 0, "pass"), ("error-rate<9", 36, "unknown"), ("p95<9", 36, "pass")]
+    {
+        let result = serde_json::json!({ "rule": rule, "observed": "6", "value": 6.0, "passed": true, "aborted": false });
+        let figures = crate::measurements::figures::Figures { prevented, ..Default::default() };
+        let threshold = crate::judge::threshold::Threshold::try_from(rule.to_owned()).unwrap();
+        let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &figures);
+        assert_eq!(check.verdict.name(), verdict, "{rule}");
+    }
+}

@@ -1,0 +1,114 @@
+//! Shows a [`Conclusion`] in a terminal, in Markdown and in HTML.
+
+use askama::Template;
+
+use super::wrap::wrap;
+use crate::judge::conclusion::{Check, Conclusion, Kind, State};
+use crate::judge::story::Story;
+
+/// The top of each HTML report. It brings its own style, because it is the whole page of a run without figures.
+#[derive(Template)]
+#[template(path = "conclusion.html")]
+struct Banner<'a> {
+    conclusion: &'a Conclusion,
+    checks: Vec<&'a Check>,
+}
+
+impl Banner<'_> {
+    /// The story has the counts of an audit, so its row does not repeat them.
+    fn observed<'c>(&self, check: &'c Check) -> &'c str {
+        let is_told =
+            self.conclusion.story.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
+        if is_told { "counted in the shop's records, as told above" } else { &check.observed }
+    }
+}
+
+impl Conclusion {
+    /// Returns a line for each threshold, and the result. The tables of the command show the audits.
+    pub(crate) fn text(&self) -> String {
+        let thresholds = self.checks.iter().filter(|check| check.kind == Kind::Threshold);
+        let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
+            State::Pass => format!("threshold met: {rule}, it was {observed}\n"),
+            State::Fail => format!("threshold missed: {rule}, it was {observed}\n"),
+            State::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
+            _ => format!("threshold {}: {rule}, {observed}\n", verdict.name()),
+        });
+        format!("{}{}\n", lines.collect::<String>(), self.result())
+    }
+
+    /// Returns the story for a terminal. Its command stays on one line, so that it can be copied.
+    pub(crate) fn story_text(&self) -> String {
+        let Some(Story { happened, why, next }) = &self.story else { return String::new() };
+        let sentences: String = [happened].into_iter().chain(why).map(|text| wrap(text, 0)).collect();
+        format!("{sentences}{}:\n  {}\n", next.purpose, next.command)
+    }
+
+    /// Returns the result in one line.
+    pub(crate) fn result(&self) -> String {
+        format!("Result: {}. {}", self.headline(), self.reason)
+    }
+
+    /// Returns the story, the result, and the checks in the form of goose's table of thresholds.
+    pub(crate) fn markdown(&self) -> String {
+        let mut text = String::new();
+        if let Some(Story { happened, why, next }) = &self.story {
+            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&why.join(" ")));
+            // An indented block needs no escapes.
+            text += &format!(
+                "{}:\n\n    {}\n\n",
+                markdown_cell(&next.purpose),
+                next.command.replace('\n', "\n    ")
+            );
+        }
+        text += &format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
+        if !self.checks.is_empty() {
+            text += "\n## Thresholds\n\n| Rule | Observed | Result |\n| ---- | -------: | ------ |\n";
+        }
+        for Check { rule, verdict, observed, .. } in &self.checks {
+            let bold = if verdict.is_problem() { "**" } else { "" };
+            text += &format!(
+                "| {} | {} | {bold}{}{bold} |\n",
+                markdown_cell(rule),
+                markdown_cell(observed),
+                verdict.word()
+            );
+        }
+        text
+    }
+
+    /// Returns the result and all checks, as a part of a page.
+    pub(crate) fn html_of_all(&self) -> String {
+        self.html(|_| true)
+    }
+
+    /// Returns the result and the wanted checks, as a part of a page.
+    pub(crate) fn html(&self, is_wanted: fn(&Check) -> bool) -> String {
+        Banner { conclusion: self, checks: self.checks.iter().filter(|it| is_wanted(it)).collect() }
+            .to_string()
+    }
+
+    fn headline(&self) -> String {
+        let status = self.exit_status.map(|status| format!(", exit status {status}"));
+        format!("{}{}", self.verdict.word(), status.unwrap_or_default())
+    }
+
+    fn day_and_time(&self) -> String {
+        self.date.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+    }
+}
+
+impl State {
+    fn word(self) -> String {
+        self.name().to_uppercase()
+    }
+}
+
+/// Escapes what would end a cell of a table, or be read as markup.
+pub(crate) fn markdown_cell(text: &str) -> String {
+    let escape = |c| match c {
+        '\n' | '\r' => " ".to_owned(),
+        '\\' | '<' | '>' | '|' | '`' | '*' | '_' | '[' | ']' | '&' => format!("\\{c}"),
+        c => c.to_string(),
+    };
+    text.chars().map(escape).collect()
+}

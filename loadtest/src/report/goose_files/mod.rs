@@ -1,0 +1,200 @@
+//! [`GooseReports`]: the reports of `sale` and `run` (`--report-file`, `--pdf-print-html`).
+//!
+//! goose writes its reports when its last user stops. That is before the audit, and goose knows no k6 threshold. So goose only
+//! writes its JSON report, into a temporary folder. When the conclusion is known, that report gets it, with our figures and
+//! corrected [`rates`]. The page and the Markdown are our own: goose's page loads its charts from the internet, and both would
+//! have its rates.
+
+mod rates;
+mod run_folder;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail, ensure};
+use flate2::Compression;
+use goose::config::{GooseConfiguration, RUN_FOLDER};
+use goose::prelude::*;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+pub(crate) use self::rates::Tables;
+use super::RunReport;
+use super::reserved_files::{self, Format, ReportFile};
+use crate::drive_goose::send_buyers;
+use crate::judge::conclusion::Conclusion;
+use crate::measurements::figures::Figures;
+
+const OF_GOOSE: &str = "goose.json";
+
+/// The reports that the options of goose ask for.
+#[derive(Default)]
+pub(crate) struct GooseReports {
+    pub(crate) files: Vec<ReportFile>,
+    /// The folder for the files of goose, if it writes any.
+    folder: Option<TempDir>,
+    baseline: Option<Figures>,
+}
+
+impl GooseReports {
+    /// Checks the options, and changes them so that goose writes only into a temporary folder. Changes no report.
+    pub(crate) async fn take_over(config: &mut GooseConfiguration) -> anyhow::Result<Self> {
+        let mut files = files(config)?;
+        let has_run_folder = run_folder::is_wanted(config);
+        let saves_dashboard = config.dashboard && !config.no_metrics;
+        if files.is_empty() && !has_run_folder && !saves_dashboard {
+            return Ok(Self::default());
+        }
+        // A container may have no writable folder except that of the reports.
+        let folder = tempfile::tempdir()
+            .or_else(|_| tempfile::tempdir_in("."))
+            .context("cannot create a temporary folder")?;
+        let path = |name| folder.path().join(name).to_string_lossy().into_owned();
+        check_options(config, has_run_folder, folder.path()).await?;
+
+        if has_run_folder && config.render_report.is_none() {
+            run_folder::create(config)?;
+            files = self::files(config)?;
+        }
+        let baseline = config.baseline_file.as_deref().map(json_report);
+        if let Some(baseline) = &baseline {
+            files.iter_mut().for_each(|file| file.keep_if_it_is(baseline));
+        }
+        let baseline = baseline.and_then(|path| Figures::of_report(&reserved_files::read_json(&path).ok()?));
+        config.report_file = vec![path(OF_GOOSE)];
+        config.pdf_print_html = None;
+        if saves_dashboard {
+            // The dashboard always saves its own report, which has no result.
+            config.output_dir = Some(path("dashboard"));
+        }
+        Ok(Self { files, folder: Some(folder), baseline })
+    }
+
+    /// Whether a file is made from goose's JSON report.
+    pub(crate) fn needs_goose(&self) -> bool {
+        self.files.iter().any(|file| file.format == Format::Json)
+    }
+
+    /// Returns the content of each file, after goose has ended. A run without figures gives `None` for each.
+    pub(crate) fn render(
+        &self,
+        conclusion: &Conclusion,
+        figures: Option<&Figures>,
+    ) -> anyhow::Result<Vec<Option<String>>> {
+        let Some(figures) = figures else { return Ok(vec![None; self.files.len()]) };
+        let of_goose = self.folder.as_ref().map(|folder| folder.path().join(OF_GOOSE));
+        let mut report = of_goose.and_then(|path| reserved_files::read_json(&path).ok()).unwrap_or_default();
+        if report.is_object() {
+            rates::correct_json(&mut report, figures);
+            restore_requests(&mut report, &figures.hosts);
+            report["figures"] = json!(figures);
+        } else if self.needs_goose() {
+            ensure!(conclusion.verdict.is_problem(), "goose has left no figures for the reports");
+            return Ok(vec![None; self.files.len()]);
+        }
+        Ok(self.contents(&report, figures, conclusion))
+    }
+
+    /// Does the work of `--render-report`. The new files get the conclusion and the date of the old run.
+    pub(crate) async fn render_again(mut config: GooseConfiguration, source: &Path) -> anyhow::Result<()> {
+        let report = reserved_files::read_json(source).unwrap_or_default();
+        let conclusion = Conclusion::deserialize(&report["result"]).ok();
+        let Some(conclusion) = conclusion.filter(|_| config.report_file.iter().any(|it| it != RUN_FOLDER))
+        else {
+            // A report without a conclusion, or a mistake that goose explains.
+            return send_buyers::run(config, idle()).await.map(drop);
+        };
+        let reports = Self::take_over(&mut config).await?;
+        let contents = match Figures::of_report(&report) {
+            Some(figures) => reports.contents(&report, &figures, &conclusion),
+            None => vec![None; reports.files.len()],
+        };
+        reserved_files::write(&reports.files, &conclusion, contents)
+    }
+
+    fn contents(&self, json: &Value, figures: &Figures, conclusion: &Conclusion) -> Vec<Option<String>> {
+        // For a k6 script, goose's tables would add nothing, and would have other percentiles than the summary.
+        let is_script = figures.tickets.is_none() && json.get("figures").is_some();
+        let metrics = GooseMetrics::deserialize(&json["raw_metrics"]).ok().filter(|_| !is_script);
+        let tables = metrics.map(|metrics| Tables::of(&metrics, figures.seconds));
+        let baseline = self.baseline.as_ref();
+        let notes = json["notes"].as_str();
+        let report = RunReport { conclusion, figures, baseline, notes, tables };
+        let contents = self.files.iter().map(|file| match file.format {
+            Format::Html => report.html(),
+            Format::Markdown => report.markdown(),
+            Format::Json => reserved_files::with_result(json.clone(), conclusion),
+        });
+        contents.map(Some).collect()
+    }
+}
+
+/// goose gets each request to count it after its answer was judged, and then knows neither its host nor that it was HTTP.
+fn restore_requests(report: &mut Value, hosts: &[String]) {
+    report["raw_metrics"]["hosts"] = json!(hosts);
+    for list in ["requests", "errors"] {
+        let entries = report["raw_metrics"].get_mut(list).and_then(Value::as_object_mut);
+        for entry in entries.into_iter().flat_map(|entries| entries.values_mut()) {
+            let mut methods = ["Get", "Post", "Put", "Patch", "Delete", "Head"].into_iter();
+            if let Some(method) = methods.find(|method| entry["custom_method"] == method.to_uppercase()) {
+                entry["method"] = json!(method);
+                entry["custom_method"] = json!("");
+            }
+        }
+    }
+}
+
+/// Returns the files that the options name. As in goose, the end of a name sets the format.
+fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
+    let mut files = Vec::new();
+    for path in config.report_file.iter().filter(|path| *path != RUN_FOLDER) {
+        let packed = path.strip_suffix(".gz");
+        let format = match Path::new(packed.unwrap_or(path)).extension().and_then(|end| end.to_str()) {
+            Some("html" | "htm") => Format::Html,
+            Some("md") => Format::Markdown,
+            Some("json") => Format::Json,
+            _ => bail!("--report-file {path}: the name of a report ends with .html, .md or .json"),
+        };
+        let mut file = ReportFile::new(path, format);
+        file.gzip = packed.map(|_| config.compress.map_or_else(Compression::default, Compression::new));
+        files.push(file);
+    }
+    let for_print = config.pdf_print_html.iter().filter(|path| !path.is_empty());
+    files.extend(for_print.map(|path| ReportFile::new(path, Format::Html)));
+    Ok(files)
+}
+
+/// Lets goose check its options. It has no function for that, but it checks them before it looks for a report to render.
+async fn check_options(
+    config: &GooseConfiguration,
+    has_run_folder: bool,
+    empty: &Path,
+) -> anyhow::Result<()> {
+    ensure!(!config.no_metrics, "a report needs metrics: leave out --no-metrics");
+    let path = |name| empty.join(name).to_string_lossy().into_owned();
+    let mut config = config.clone();
+    config.report_file = vec![path("unused.md")];
+    config.pdf_print_html = None;
+    config.output_dir.take_if(|_| has_run_folder);
+    if config.render_report.replace(path("missing.json")).is_none() {
+        config.notes = None;
+        config.report_graph_data = false;
+    }
+    let attack = GooseAttack::initialize_with_config(config).map_err(send_buyers::explain)?;
+    match attack.register_scenario(idle()).execute().await {
+        Err(GooseError::InvalidOption { option, .. }) if option == "--render-report" => Ok(()),
+        result => result.map(drop).map_err(send_buyers::explain),
+    }
+}
+
+/// goose demands a scenario even if it sends nothing.
+fn idle() -> Scenario {
+    scenario!("idle").register_transaction(Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) }))))
+}
+
+/// Returns the file that goose reads for `--baseline-file`, which can also name a folder.
+fn json_report(path: &str) -> PathBuf {
+    let in_folder = ["report.json", "report.json.gz"].map(|name| Path::new(path).join(name));
+    in_folder.into_iter().find(|file| file.is_file()).unwrap_or_else(|| path.into())
+}

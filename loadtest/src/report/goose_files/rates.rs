@@ -1,0 +1,110 @@
+//! Corrects the rates of goose, in its tables and in its JSON report.
+//!
+//! goose divides by whole seconds, which include the time that it needs to stop. So 12 requests in 0.1 seconds would have no
+//! rate, and 100 in 4.5 seconds a rate of 20. The counts are right, so each rate is calculated again from its count.
+
+use goose::metrics::GooseMetrics;
+use goose::test_plan::TestPlanStepAction;
+use serde_json::{Value, json};
+
+use crate::measurements::figures::{Figures, per_second, rate};
+
+/// The heads of the columns with a rate, and of the columns with their counts.
+const COLUMNS: [(&str, &str); 4] =
+    [("req/s", "# reqs"), ("trans/s", "# times run"), ("scenarios/s", "# times run"), ("fail/s", "# fails")];
+
+/// The same for the fields of the JSON report.
+const FIELDS: [(&str, &str); 3] = [
+    ("requests_per_second", "number_of_requests"),
+    ("failures_per_second", "number_of_failures"),
+    ("count_per_second", "count"),
+];
+
+/// Corrects goose's tables line by line.
+#[derive(Default)]
+pub(crate) struct Tables {
+    /// The position of each rate in the current table, and that of its count.
+    rates: Vec<(usize, usize)>,
+}
+
+impl Tables {
+    /// Returns all tables of a run.
+    pub(crate) fn of(metrics: &GooseMetrics, seconds: f64) -> String {
+        let mut metrics = metrics.clone();
+        // goose knows only some of the thresholds. The conclusion shows all of them.
+        metrics.thresholds.clear();
+        // After a wait for its dashboard, goose has a second end, which it cannot print.
+        let end = metrics.history.iter().position(|step| matches!(step.action, TestPlanStepAction::Finished));
+        metrics.history.truncate(end.map_or(usize::MAX, |end| end + 1));
+        let mut tables = Self::default();
+        metrics.to_string().lines().map(|line| tables.correct(line, || seconds) + "\n").collect()
+    }
+
+    pub(crate) fn correct(&mut self, line: &str, seconds: impl Fn() -> f64) -> String {
+        let mut cells: Vec<_> = line.split('|').map(str::to_owned).collect();
+        if line.starts_with(" ===") || cells[0].trim() == "Name" {
+            let column = |head| cells.iter().position(|cell| cell.trim() == head);
+            self.rates =
+                COLUMNS.iter().filter_map(|&(rate, count)| column(rate).zip(column(count))).collect();
+        }
+        for &(at, of) in &self.rates {
+            let count = cells.get(of).and_then(|cell| cell.split_whitespace().next());
+            let count = count.and_then(|count| count.replace(',', "").parse().ok());
+            if let Some((count, cell)) = count.zip(cells.get_mut(at)) {
+                let width = cell.trim_end().len();
+                let space = &cell[cell.trim_end().len()..];
+                *cell = format!("{:>width$}{space}", rate(per_second(count, seconds())));
+            }
+        }
+        cells.join("|")
+    }
+}
+
+/// Gives goose's fields the rates and the percentiles of the figures.
+pub(super) fn correct_json(report: &mut Value, figures: &Figures) {
+    for table in ["raw_request_metrics", "transaction_metrics", "scenario_metrics"] {
+        for row in rows(report, table) {
+            for (rate, count) in FIELDS {
+                if let Some(count) = row[count].as_u64().filter(|_| row[rate].is_number()) {
+                    row[rate] = json!(per_second(count, figures.seconds));
+                }
+            }
+        }
+    }
+    for row in rows(report, "raw_response_metrics") {
+        let text = |field| row[field].as_str().unwrap_or_default();
+        let Some(ms) = figures.requests(text("method"), text("name")).and_then(|it| it.ms) else { continue };
+        let times = [ms.p50, ms.p60, ms.p70, ms.p80, ms.p90, ms.p95, ms.p99, ms.max];
+        for (percent, ms) in [50, 60, 70, 80, 90, 95, 99, 100].into_iter().zip(times) {
+            // These fields have whole milliseconds, which goose rounds down.
+            row[format!("percentile_{percent}")] = json!(ms as u64);
+        }
+    }
+}
+
+pub(super) fn rows<'a>(report: &'a mut Value, table: &str) -> impl Iterator<Item = &'a mut Value> {
+    report.get_mut(table).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_rates_of_a_table_change_and_its_columns_stay_in_place() {
+        let lines = [
+            (" Name     |        # reqs |        # fails |    req/s |  fail/s", None),
+            (" ---------+---------------+----------------+----------+--------", None),
+            (
+                " POST /v1 |         1,200 |       3 (0.3%) |     0.00 |    0.00",
+                Some(" POST /v1 |         1,200 |       3 (0.3%) |     3000 |    7.50"),
+            ),
+            (" Name     |    Avg (ms) |        Min |         Max |     Median", None),
+            (" POST /v1 |           7 |          3 |          20 |          6", None),
+        ];
+        let mut tables = Tables::default();
+        for (line, corrected) in lines {
+            assert_eq!(tables.correct(line, || 0.4), corrected.unwrap_or(line));
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The report of a sale or of a k6 script as Markdown. Its tables have the titles and the columns of goose's Markdown.
+
+use super::RunReport;
+use crate::measurements::figures::{Column, Requests, count, rate, time};
+use crate::report::conclusion::markdown_cell;
+
+const REQUESTS: [Column; 7] = [
+    ("# Requests", |it| Some(it.count as f64), count),
+    ("# Fails", |it| Some(it.errors as f64), count),
+    ("Average (ms)", |it| it.ms.map(|ms| ms.avg), time),
+    ("Min (ms)", |it| it.ms.map(|ms| ms.min), time),
+    ("Max (ms)", |it| it.ms.map(|ms| ms.max), time),
+    ("RPS", |it| Some(it.per_s), rate),
+    ("Failures/s", |it| Some(it.per_s * it.errors as f64 / it.count.max(1) as f64), rate),
+];
+
+const TIMES: [Column; 8] = [
+    ("50%ile (ms)", |it| it.ms.map(|ms| ms.p50), time),
+    ("60%ile (ms)", |it| it.ms.map(|ms| ms.p60), time),
+    ("70%ile (ms)", |it| it.ms.map(|ms| ms.p70), time),
+    ("80%ile (ms)", |it| it.ms.map(|ms| ms.p80), time),
+    ("90%ile (ms)", |it| it.ms.map(|ms| ms.p90), time),
+    ("95%ile (ms)", |it| it.ms.map(|ms| ms.p95), time),
+    ("99%ile (ms)", |it| it.ms.map(|ms| ms.p99), time),
+    ("100%ile (ms)", |it| it.ms.map(|ms| ms.max), time),
+];
+
+impl RunReport<'_> {
+    pub(crate) fn markdown(&self) -> String {
+        let figures = self.figures;
+        let mut text = format!("# {}\n\n{}", markdown_cell(&figures.title), self.conclusion.markdown());
+        text.extend(self.notes.map(|notes| format!("\nNotes: {}\n", markdown_cell(notes))));
+        text += "\n## Summary\n\n";
+        text.extend(self.lines().iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))));
+        text += &format!("\n{}\n", markdown_cell(&figures.settings));
+
+        text += &self.numbers("Request Metrics", &REQUESTS);
+        text += &self.numbers("Response Time Metrics", &TIMES);
+        let statuses = figures.kinds.iter().flat_map(|kind| {
+            kind.statuses.iter().map(move |(status, it)| {
+                let [avg, min, max] = [it.avg_ms, it.min_ms, it.max_ms].map(time);
+                (kind, vec![status.to_string(), it.count.to_string(), avg, min, max])
+            })
+        });
+        text +=
+            &table("Status Code Metrics", &["Status", "#", "Average (ms)", "Min (ms)", "Max (ms)"], statuses);
+        let errors = figures.kinds.iter().flat_map(|kind| {
+            kind.causes
+                .iter()
+                .map(move |(cause, count)| (kind, vec![count.to_string(), markdown_cell(cause)]))
+        });
+        text += &table("Error Metrics", &["#", "Error"], errors);
+        if let Some(tables) = &self.tables {
+            // An indented block needs no escapes, whatever its text is.
+            text += "\n## The tables of goose\n";
+            text.extend(tables.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
+        }
+        text
+    }
+
+    fn numbers(&self, title: &str, columns: &[Column]) -> String {
+        let rows =
+            self.figures.kinds.iter().chain([&self.figures.total]).filter(|row| row.count > 0).map(|row| {
+                let cells = columns.iter().map(|column| match self.cell(row, column) {
+                    (value, Some(change)) => format!("{value} ({change})"),
+                    (value, None) => value,
+                });
+                (row, cells.collect())
+            });
+        table(title, &columns.iter().map(|column| column.0).collect::<Vec<_>>(), rows)
+    }
+}
+
+/// Returns nothing if there is no row.
+fn table<'a>(title: &str, heads: &[&str], rows: impl Iterator<Item = (&'a Requests, Vec<String>)>) -> String {
+    let rows = rows.map(|(kind, cells)| {
+        let name = if kind.method.is_empty() { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
+        format!("| {} | {name} | {} |\n", markdown_cell(&kind.method), cells.join(" | "))
+    });
+    let rows: String = rows.collect();
+    if rows.is_empty() {
+        return rows;
+    }
+    let lines = " ---: |".repeat(heads.len());
+    let heads = heads.join(" | ");
+    format!("\n## {title}\n\n| Method | Name | {heads} |\n| --- | --- |{lines}\n{rows}")
+}
