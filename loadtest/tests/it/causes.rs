@@ -1,16 +1,14 @@
 //! The comparison credits a protection only with what it has done: shops whose lock is broken or missing, or that have no faults.
 
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testkit::Program;
+use testkit::{DEADLINE, Program};
 
 use crate::toy::ToyShop;
 use crate::{for_each_at_once, has_row, loadtest, report};
 
-const READY_WITHIN: Duration = Duration::from_secs(120);
 const SMALL: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
 
 /// A shop of separate programs, with two instances of each service.
@@ -53,7 +51,7 @@ impl Programs {
         shop.door = shop
             .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
             .await;
-        testkit::wait_ready(READY_WITHIN, &shop.door).await;
+        testkit::wait_ready(DEADLINE, &shop.door).await;
         shop
     }
 
@@ -62,7 +60,7 @@ impl Programs {
     async fn forget_lock_cluster(&self, service: &str) {
         let file = self.folder.path().join(format!("{service}.db-lock-cluster"));
         let delete = async || std::fs::remove_file(&file).ok();
-        testkit::eventually(READY_WITHIN, "the first instance to name its lock cluster", delete).await;
+        testkit::eventually(DEADLINE, "the first instance to name its lock cluster", delete).await;
     }
 
     async fn serve(&mut self, words: &str) -> String {
@@ -73,7 +71,7 @@ impl Programs {
         let mut command = testkit::command(testkit::binary(program));
         command.args(words.split_whitespace()).env("RUST_LOG", "error");
         let mut program = Program::spawn(program, command).unwrap();
-        let url = program.ready(READY_WITHIN).await;
+        let url = program.ready(DEADLINE).await;
         self.running.push(program);
         url
     }

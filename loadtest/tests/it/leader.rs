@@ -1,17 +1,14 @@
 //! The experiment in which the lock's leader fails, and what a terminal shows of a comparison.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use buyers::Shop;
 use loadtest::target::Target;
 use serde_json::{Value, json};
-use testkit::{end_of, eventually};
+use testkit::{DEADLINE, end_of, eventually};
 
 use crate::toy::{Defect, ToyShop};
 use crate::{command, has_row, loadtest, report};
-
-const WITHIN: Duration = Duration::from_secs(120);
 
 async fn start() -> (Target, String) {
     let target = crate::real_shop().await;
@@ -21,7 +18,7 @@ async fn start() -> (Target, String) {
 
 /// Waits until a member is cut off, or until none is.
 async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
-    eventually(WITHIN, &format!("a member is cut off: {is_wanted}"), async || {
+    eventually(DEADLINE, &format!("a member is cut off: {is_wanted}"), async || {
         let faults: Value =
             shop.http().get(format!("{}/v1/faults", shop.base())).send().await.ok()?.json().await.ok()?;
         let is_cut = |it: &Value| it["point"].as_str().unwrap().starts_with("raft.peer/") && it["armed"] != 0;

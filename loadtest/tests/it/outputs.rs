@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use serde_json::Value;
-use testkit::{closed_pipe, end_of, eventually, full_disk, full_pipe};
+use testkit::{DEADLINE, closed_pipe, end_of, eventually, full_disk, full_pipe};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Child;
 
@@ -13,14 +13,13 @@ use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, report};
 
 const SMALL: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
-const WITHIN: Duration = Duration::from_secs(60);
 
 fn start(words: &str, out: &Path, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
     command(words, out).stdout(stdout).stderr(stderr).spawn().unwrap()
 }
 
 async fn written(file: &Path) {
-    eventually(WITHIN, &file.display().to_string(), async || file.exists().then_some(())).await;
+    eventually(DEADLINE, &file.display().to_string(), async || file.exists().then_some(())).await;
 }
 
 /// Writes a script that logs this many lines of 1,000 bytes, and then creates the file `done`.
@@ -61,7 +60,7 @@ async fn with_stalled_outputs_a_comparison_writes_its_report_and_waits_for_the_r
         let run =
             start(&format!("{SMALL} --target {}", toy.base()), out.path(), both.try_clone().unwrap(), both);
         let page = || std::fs::read_to_string(out.path().join("report.html")).unwrap_or_default();
-        eventually(WITHIN, "the report", async || page().contains("</footer>").then_some(())).await;
+        eventually(DEADLINE, "the report", async || page().contains("</footer>").then_some(())).await;
         let mut text = String::new();
         if signal.is_none() {
             // A pager, whose user needs longer than the exit waits for a log.

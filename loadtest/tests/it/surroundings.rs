@@ -1,8 +1,8 @@
 //! `loadtest` among proxies, passwords and signals.
 
 use std::process::Stdio;
-use std::time::Duration;
 
+use testkit::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::toy::ToyShop;
@@ -31,7 +31,7 @@ async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
             error += line.strip_prefix("loadtest: ").unwrap_or_default();
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), closed).await.expect("all processes end");
+    tokio::time::timeout(DEADLINE, closed).await.expect("all processes end");
     (process.wait().await.unwrap().code(), error)
 }
 

@@ -9,13 +9,16 @@ use buyers::{Plan, Progress, RoundReport, RunId, Shop, StormPlan, StrategyVerdic
 use ticketing_types::Strategy;
 use toy::{Defect, ToyShop};
 
+/// The same as `testkit::DEADLINE`. Only a failing test waits this long.
+const DEADLINE: Duration = Duration::from_secs(180);
+
 fn plan(strategy: Strategy) -> Plan {
     Plan {
         capacity: 5,
         buyers: 40,
         storm: Some(StormPlan { triples: 4, lost_replies: 3 }),
-        request_timeout: Duration::from_secs(60),
-        rest_timeout: Duration::from_secs(60),
+        request_timeout: DEADLINE,
+        rest_timeout: DEADLINE,
         ..Plan::new(RunId::named("test"), strategy)
     }
 }

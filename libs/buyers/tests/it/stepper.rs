@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-const WITHIN: Duration = Duration::from_secs(60);
+use crate::DEADLINE;
 
 /// A shop at which no request ever reaches its breakpoint.
 struct Recorder {
@@ -38,7 +38,7 @@ impl Recorder {
     /// Waits until the shop has received these orders this many times.
     async fn receives(&mut self, orders: &Orders, times: usize) {
         let received = self.orders.wait_for(|all| all.iter().filter(|it| *it == orders).count() >= times);
-        let is_received = matches!(timeout(WITHIN, received).await, Ok(Ok(_)));
+        let is_received = matches!(timeout(DEADLINE, received).await, Ok(Ok(_)));
         assert!(is_received, "{times} times {orders:?} in {:?}", *self.orders.borrow());
     }
 }
@@ -64,7 +64,7 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
 
     drop(stepper);
     recorder.receives(&Orders::default(), 1).await;
-    timeout(WITHIN, has_stopped).await.expect("the request is stopped").expect_err("it sends nothing");
+    timeout(DEADLINE, has_stopped).await.expect("the request is stopped").expect_err("it sends nothing");
 }
 
 #[tokio::test]
@@ -87,10 +87,10 @@ async fn a_wait_without_a_step_ends_at_its_deadline_or_with_the_request() {
     let (answer, request) = oneshot::channel();
     let stepper =
         Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| request).await.expect("a start");
-    timeout(WITHIN, stepper.wait(Duration::ZERO)).await.expect("the deadline ends it").expect("an answer");
+    timeout(DEADLINE, stepper.wait(Duration::ZERO)).await.expect("the deadline ends it").expect("an answer");
     assert!(!stepper.has_ended());
 
     answer.send("sold out").expect("the request runs");
-    timeout(WITHIN, stepper.wait(Duration::MAX)).await.expect("the request ends it").expect("an answer");
+    timeout(DEADLINE, stepper.wait(Duration::MAX)).await.expect("the request ends it").expect("an answer");
     assert_eq!(stepper.finish().await.expect("a release"), Ok("sold out"));
 }

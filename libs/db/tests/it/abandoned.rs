@@ -6,13 +6,14 @@ use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
 use sqlx::{Connection as _, Executor as _};
 use sqlx_postgres::PgConnection;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::time::timeout;
 
 use crate::relay::{Cut, Relay};
-use crate::support::{SOON, address_of, ask, connect};
+use crate::support::{address_of, ask, connect};
 
-const PATIENCE: Duration = Duration::from_millis(200);
+/// Much shorter than the `lock_timeout` of a session, so a statement still waits when its caller gives up.
+const GIVE_UP_AFTER: Duration = Duration::from_millis(200);
 const WAITING: &str = "select count(*)::text from pg_stat_activity
     where datname = current_database() and wait_event_type = 'Lock'";
 
@@ -33,7 +34,7 @@ async fn lock_table(url: &str) -> PgConnection {
 
 async fn until_waiting(url: &str, count: &str) {
     let has_count = async || (ask(url, WAITING).await == count).then_some(());
-    eventually(SOON, &format!("{count} waiting sessions"), has_count).await;
+    eventually(DEADLINE, &format!("{count} waiting sessions"), has_count).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,9 +43,9 @@ async fn callers_that_give_up_behind_a_locked_table_cause_no_further_sessions() 
     let db = connect(database.url()).await;
     let holder = lock_table(database.url()).await;
     let mut full_rounds = 0;
-    eventually(SOON, "five rounds in which all connections wait", async || {
+    eventually(DEADLINE, "five rounds in which all connections wait", async || {
         let both = async || tokio::join!(read(&db), write(&db));
-        join_all((0..40).map(|_| timeout(PATIENCE, both()))).await;
+        join_all((0..40).map(|_| timeout(GIVE_UP_AFTER, both()))).await;
         let waiting: u32 = ask(database.url(), WAITING).await.parse().unwrap();
         assert!(waiting <= 6, "{waiting} sessions wait");
         full_rounds += u32::from(waiting == 6);
@@ -75,7 +76,7 @@ async fn the_connection_of_an_abandoned_snapshot_is_used_again_without_its_trans
     let state = async || -> (i32, String) {
         with_reader!(db, c => sqlx::query_as(STATE).fetch_one(c).await).unwrap()
     };
-    let (_, isolation) = eventually(SOON, "the same session", async || {
+    let (_, isolation) = eventually(DEADLINE, "the same session", async || {
         join_all([state(), state()]).await.into_iter().find(|(session, _)| *session == pid)
     })
     .await;
@@ -114,5 +115,5 @@ async fn connections_that_die_silently_during_abandoned_reads_are_replaced() {
     }
     relay.cut(Cut::Forget).await;
     drop(holder);
-    eventually(SOON, "a read", async || read(&db).await.ok()).await;
+    eventually(DEADLINE, "a read", async || read(&db).await.ok()).await;
 }

@@ -1,9 +1,7 @@
 //! A restart of the server does not hand the database to a shop that was refused.
 
-use std::time::Duration;
-
 use service_db::{Agreement, Proposal};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
 use crate::support::connect;
 
@@ -21,7 +19,7 @@ async fn a_refused_instance_lets_the_running_one_take_its_lock_again() {
     assert_eq!(first.propose("shop", 1).await.unwrap(), Proposal::Accepted);
 
     drop(first);
-    eventually(Duration::from_secs(60), "the second instance's turn", async || {
+    eventually(DEADLINE, "the second instance's turn", async || {
         second.propose("shop", 2).await.ok().filter(|proposal| *proposal == Proposal::Accepted)
     })
     .await;

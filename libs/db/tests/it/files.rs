@@ -5,9 +5,9 @@ use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _, path::Path, time::Durati
 use service_db::{Db, is_retryable, sqlite_url, with_reader};
 use sqlx::Connection as _;
 use sqlx_sqlite::SqliteConnection;
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::support::{MIGRATIONS, New, SOON, connect, owners, refusal};
+use crate::support::{MIGRATIONS, New, connect, owners, refusal};
 
 #[tokio::test]
 async fn a_url_names_its_file_as_it_is_written_up_to_the_query() {
@@ -83,7 +83,7 @@ async fn after_a_file_is_deleted_or_replaced_no_write_is_acknowledged_and_the_ch
         let db = connect(&sqlite_url(&folder.join("a.db"))).await;
         New::of("ana", 1).insert(&db).await.unwrap();
         damage(&folder);
-        let error = eventually(SOON, why, async || db.ping().await.err()).await;
+        let error = eventually(DEADLINE, why, async || db.ping().await.err()).await;
         assert!(error.to_string().contains(why), "{error}");
         let refused = New::of("ben", 1).insert(&db).await.unwrap_err();
         assert!(is_retryable(&refused), "nothing was written: {refused}");
@@ -99,14 +99,14 @@ async fn a_folder_that_is_moved_back_works_again_and_other_files_in_it_do_not_ma
     let db = connect(&sqlite_url(&folder.join("a.db"))).await;
     New::of("ana", 1).insert(&db).await.unwrap();
     fs::rename(&folder, &away).unwrap();
-    eventually(SOON, "the check to fail", async || db.ping().await.err()).await;
+    eventually(DEADLINE, "the check to fail", async || db.ping().await.err()).await;
     fs::rename(&away, &folder).unwrap();
     let empty = |file: &fs::DirEntry| file.metadata().unwrap().len() == 0;
     for file in fs::read_dir(&folder).unwrap().map(Result::unwrap).filter(empty) {
         fs::remove_file(file.path()).unwrap();
     }
     fs::write(folder.join("a.db.tmp"), "").unwrap();
-    eventually(SOON, "the check to pass", async || db.ping().await.ok()).await;
+    eventually(DEADLINE, "the check to pass", async || db.ping().await.ok()).await;
     New::of("ben", 1).insert(&db).await.unwrap();
     assert_eq!(owners(&db).await.len(), 2);
 }
@@ -133,12 +133,12 @@ async fn while_another_process_holds_the_write_lock_a_failed_write_fails_the_che
     let mut browser = SqliteConnection::connect(file.url()).await.unwrap();
     sqlx::query("begin immediate").execute(&mut browser).await.unwrap();
     let ana = New::of("ana", 1);
-    let unready = eventually(SOON, "the check to fail", async || db.ping().await.err());
+    let unready = eventually(DEADLINE, "the check to fail", async || db.ping().await.err());
     let error = tokio::select! {
         error = unready => error,
         written = ana.insert(&db) => panic!("the check has passed until the write ended: {written:?}"),
     };
     assert!(error.to_string().contains("another process holds the write lock"), "{error}");
     browser.close().await.unwrap();
-    eventually(SOON, "the check to pass", async || db.ping().await.ok()).await;
+    eventually(DEADLINE, "the check to pass", async || db.ping().await.ok()).await;
 }

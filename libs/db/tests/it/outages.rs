@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use service_db::{Db, problem, with_reader, with_writer};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::sync::Barrier;
 
 use crate::relay::{Cut, Relay};
-use crate::support::{New, SOON, address_of, ask, connect, owners, refusal, run};
+use crate::support::{New, address_of, ask, connect, owners, refusal, run};
 
 /// A statement that commits by itself.
 async fn write(db: &Db) -> sqlx::Result<()> {
@@ -62,7 +62,7 @@ async fn a_session_that_was_idle_for_too_long_is_replaced() {
         };
         tokio::join!(join_all((0..4).map(limit_writer)), join_all((0..2).map(limit_reader)));
         let all_ended = async || (ask(database.url(), OTHERS).await == "0").then_some(());
-        eventually(SOON, "the end of all sessions", all_ended).await;
+        eventually(DEADLINE, "the end of all sessions", all_ended).await;
     };
     works_after(&db, let_sessions_expire).await;
 }
@@ -135,7 +135,7 @@ async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
 
     // Sessions that are open keep the setting.
     database.administer(&["alter database {db} reset all"]).await;
-    eventually(SOON, "ready", async || db.ping().await.ok()).await;
+    eventually(DEADLINE, "ready", async || db.ping().await.ok()).await;
     write(&db).await.unwrap();
 }
 
@@ -195,7 +195,7 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
 
     // The only connection is the one that reads.
     run(database.url(), "alter role shop connection limit 1").await;
-    eventually(SOON, "the limit of connections", async || {
+    eventually(DEADLINE, "the limit of connections", async || {
         db.ping().await.err().filter(|error| error.to_string().contains("too many connections"))
     })
     .await;
@@ -225,9 +225,9 @@ async fn a_server_whose_commits_wait_for_a_standby_is_not_ready() {
     standby("gone").await;
     let writer = db.clone();
     let writes = tokio::spawn(async move { while write(&writer).await.is_ok() {} });
-    let why = eventually(SOON, "a failed check", async || db.ping().await.err()).await;
+    let why = eventually(DEADLINE, "a failed check", async || db.ping().await.err()).await;
     assert!(why.to_string().contains("synchronous standby"), "{why}");
     writes.abort();
     standby("").await;
-    eventually(SOON, "readiness", async || db.ping().await.ok()).await;
+    eventually(DEADLINE, "readiness", async || db.ping().await.ok()).await;
 }

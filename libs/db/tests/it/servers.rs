@@ -5,10 +5,10 @@ use std::os::unix::fs::MetadataExt as _;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
-use testkit::{Program, TestDb, Tool, eventually, free_ports};
+use testkit::{DEADLINE, Program, TestDb, Tool, eventually, free_ports};
 use tokio::net::TcpStream;
 
-use crate::support::{MIGRATIONS, New, SOON, address_of, ask, connect, refusal, run};
+use crate::support::{MIGRATIONS, New, address_of, ask, connect, refusal, run};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
@@ -22,8 +22,8 @@ async fn a_url_can_require_tls() {
     let (plain, admin) = (db.url().to_owned(), format!("postgres://postgres@{}", address_of(&db)));
     let url = format!("{plain}?sslmode=require");
     let server = &db;
-    let db =
-        eventually(SOON, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok()).await;
+    let db = eventually(DEADLINE, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok())
+        .await;
     const HAS_TLS: &str = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
     let has_tls: bool = with_reader!(db, c => sqlx::query_scalar(HAS_TLS).fetch_one(c).await).unwrap();
     assert!(has_tls);
@@ -38,7 +38,7 @@ async fn a_url_can_require_tls() {
     Db::connect(&format!("{url}&{foreign}"), MIGRATIONS).await.unwrap();
     let refusal = refusal(&format!("{plain}?sslmode=verify-ca&{foreign}")).await;
     assert!(refusal.contains("certificate"), "{refusal}");
-    let waited = Db::wait_for_server(&format!("{plain}?sslmode=verify-ca&{foreign}"), SOON).await;
+    let waited = Db::wait_for_server(&format!("{plain}?sslmode=verify-ca&{foreign}"), DEADLINE).await;
     waited.expect("a refused certificate is no reason to wait");
 
     let root = format!("{}/server.crt", ask(&admin, "show data_directory").await);
@@ -72,12 +72,13 @@ async fn a_certificate_of_version_1_is_refused_with_remedies_that_work(server: &
         "openssl req -x509v1 -config /dev/null -key server.key -subj /CN=localhost -out server.crt || {sign}"
     ))
     .await;
-    let why = eventually(SOON, "a refusal", async || Db::check(server.url(), MIGRATIONS).await.err()).await;
+    let why =
+        eventually(DEADLINE, "a refusal", async || Db::check(server.url(), MIGRATIONS).await.err()).await;
     let why = format!("{why:#}");
     assert!(why.contains("sslmode=disable") && why.contains("-extfile"), "{why}");
     connect(&without_tls).await;
     install(&format!("echo subjectAltName=DNS:localhost > names; {sign} -extfile names")).await;
-    eventually(SOON, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
+    eventually(DEADLINE, "a connection", async || Db::check(server.url(), MIGRATIONS).await.ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -122,7 +123,8 @@ async fn pgbouncer_is_named_as_the_cause_in_each_mode_and_nothing_is_changed() {
             let mut command = testkit::command(&pgbouncer);
             command.args(is_root.then_some("--user=nobody")).arg(file);
             let _pooler = Program::spawn("pgbouncer", command).unwrap();
-            eventually(SOON, "PgBouncer", async || TcpStream::connect(("127.0.0.1", port)).await.ok()).await;
+            eventually(DEADLINE, "PgBouncer", async || TcpStream::connect(("127.0.0.1", port)).await.ok())
+                .await;
             for database in [name, "not_listed"] {
                 let url = format!("postgres://postgres@127.0.0.1:{port}/{database}");
                 let checked = format!("{:#}", Db::check(&url, MIGRATIONS).await.unwrap_err());

@@ -2,9 +2,9 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, with_reader, with_snapshot, with_writer};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 
-use crate::support::{New, SOON, ask, connect, owners, refusal, run};
+use crate::support::{New, ask, connect, owners, refusal, run};
 
 /// The name of a setting, the value of an administrator, and the value in a session of the shop.
 const SETTINGS: [(&str, &str, &str); 14] = [
@@ -47,7 +47,7 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
             database.administer(&set.each_ref().map(String::as_str)).await;
             database.administer(&["select pg_reload_conf()"]).await;
             let is_set = async || (ask(database.url(), "show work_mem").await == "7MB").then_some(());
-            eventually(SOON, "the new settings", is_set).await;
+            eventually(DEADLINE, "the new settings", is_set).await;
         }
         let db = connect(if source == "url" { &with_options } else { database.url() }).await;
         for (name, _, value) in SETTINGS {

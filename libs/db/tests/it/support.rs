@@ -1,7 +1,6 @@
 //! A table of accounts, and the queries on it, each written once.
 
 use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::time::Duration;
 
 use service_db::{Db, Migrations, Tx, UniqueIndex, with_reader, with_tx};
 use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
@@ -12,9 +11,6 @@ use uuid::Uuid;
 static SQLITE: Migrator = sqlx::migrate!("tests/it/migrations/sqlite");
 static POSTGRES: Migrator = sqlx::migrate!("tests/it/migrations/postgres");
 pub(crate) const MIGRATIONS: Migrations = Migrations { sqlite: &SQLITE, postgres: &POSTGRES };
-
-/// How long a test waits for a condition.
-pub(crate) const SOON: Duration = Duration::from_secs(60);
 
 pub(crate) const ONE_GUARDED_NUMBER: UniqueIndex =
     UniqueIndex { name: "account_owner_number_guarded", columns: "account.owner, account.number" };

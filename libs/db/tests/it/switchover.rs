@@ -1,11 +1,11 @@
 //! A standby is promoted, and the old primary stays up with data that is out of date.
 
 use service_db::{Db, is_retryable, with_tx, with_writer};
-use testkit::eventually;
+use testkit::{DEADLINE, eventually};
 use tokio::sync::Barrier;
 
 use crate::relay::Relay;
-use crate::support::{New, SOON, address_of, ask, connect, owners};
+use crate::support::{New, address_of, ask, connect, owners};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
@@ -44,7 +44,7 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     drop(new);
     let is_refused =
         async || writes.ping().await.err().filter(|why| why.to_string().contains("earlier primary"));
-    eventually(SOON, "the refusal of the old primary", is_refused).await;
+    eventually(DEADLINE, "the refusal of the old primary", is_refused).await;
     New::of("bob", 1).insert(&writes).await.unwrap_err();
     assert_eq!(
         ask(&format!("postgres://postgres@{}", old.host()), "select count(*)::text from account").await,

@@ -158,6 +158,8 @@ async fn a_commit_whose_connection_breaks_is_an_unknown_outcome() {
 #[tokio::test]
 async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_waiting() {
     const SLEEP: &str = "select pg_sleep(600)";
+    /// On the paused clock, the limits of a read, a write and the closing must add up to less than this.
+    const ALL_LIMITS_MAX: Duration = Duration::from_secs(60);
     let Some(database) = testkit::postgres().await else {
         return;
     };
@@ -171,7 +173,7 @@ async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_wai
         db.close().await;
         (read, written)
     };
-    let ended = tokio::time::timeout(Duration::from_secs(60), all).await.expect("an end");
+    let ended = tokio::time::timeout(ALL_LIMITS_MAX, all).await.expect("an end");
     assert!(matches!(&ended, (Err(_), Err(error)) if is_outcome_unknown(error)), "{ended:?}");
 }
 

@@ -6,11 +6,11 @@ use std::os::unix::fs::MetadataExt as _;
 use futures::{StreamExt as _, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, per_service_url, with_reader};
-use testkit::{TestDb, eventually, free_ports};
+use testkit::{DEADLINE, TestDb, eventually, free_ports};
 use tokio::net::TcpListener;
 
 use crate::relay::Relay;
-use crate::support::{MIGRATIONS, SOON, address_of, ask, connect};
+use crate::support::{MIGRATIONS, address_of, ask, connect};
 
 const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
@@ -100,7 +100,7 @@ async fn server() -> Option<TestDb> {
     ])
     .await;
     let without_password = format!("postgres://ana@{}/anas", address_of(&db));
-    eventually(SOON, "the new rules for passwords", async || psql(&without_password).await.err()).await;
+    eventually(DEADLINE, "the new rules for passwords", async || psql(&without_password).await.err()).await;
     Some(db)
 }
 
@@ -153,7 +153,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     let neither = NEITHER.iter().map(|(url, cause)| (*url, false, Some(*cause)));
     let check = async |(url, psql_accepts, cause): (&str, bool, Option<&str>)| {
         let url = values.iter().fold(url.to_owned(), |url, (name, value)| url.replace(name, value));
-        let limited = tokio::time::timeout(SOON, shop(&url));
+        let limited = tokio::time::timeout(DEADLINE, shop(&url));
         let (psql, shop) = tokio::join!(psql(&url), limited);
         let is_right = match (cause, &shop) {
             (None, Ok(shop)) => *shop == psql,

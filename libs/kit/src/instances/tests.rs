@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use axum::Router;
+use testkit::DEADLINE;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +16,6 @@ use crate::{
 };
 
 const HOST: &str = "demo.shop.test";
-const WITHIN: Duration = Duration::from_secs(60);
 
 struct Server(Running, CancellationToken);
 
@@ -78,7 +78,7 @@ impl Caller {
     }
 
     async fn search_until(&self, what: &str, is_done: impl Fn() -> bool) {
-        testkit::eventually(WITHIN, what, async || {
+        testkit::eventually(DEADLINE, what, async || {
             self.search.find_new().await;
             self.search.confirm_known().await;
             self.instances.check(&http_client()).await;
@@ -122,7 +122,7 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     caller.search.note_lookup(Ok(vec![b.0.addr]));
 
     b.stop().await;
-    let refused = caller.instances.list()[1].send(&http_client(), &Outgoing::get("/"), WITHIN).await;
+    let refused = caller.instances.list()[1].send(&http_client(), &Outgoing::get("/"), DEADLINE).await;
     assert!(matches!(refused, Err(NoResponse::NotSent(_))), "{refused:?}");
     assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "one refusal is enough to skip it");
     for _ in 0..MISSES_MAX {
@@ -176,7 +176,7 @@ async fn another_service_or_another_shop_is_no_instance_and_the_reason_is_named(
 async fn the_next_owner_of_an_address_executes_no_request_for_the_previous_one() {
     let caller = Caller::with_dns_answer(&[]);
     let previous = caller.search.add(&earlier_process(0, Server::demo("a").0.addr)).unwrap();
-    let result = previous.send(&http_client(), &Outgoing::get("/healthz"), WITHIN).await;
+    let result = previous.send(&http_client(), &Outgoing::get("/healthz"), DEADLINE).await;
     assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
     caller.expect(&[]).await;
 }
@@ -186,7 +186,7 @@ async fn a_request_to_an_instance_that_vanishes_ends_with_an_unknown_outcome() {
     let (caller, listener) = (Caller::with_dns_answer(&[]), listener());
     let instance = caller.search.add(&earlier_process(0, listener.local_addr().unwrap())).unwrap();
     let request = tokio::spawn(async move {
-        instance.send(&http_client_builder().build().unwrap(), &Outgoing::get("/"), WITHIN).await
+        instance.send(&http_client_builder().build().unwrap(), &Outgoing::get("/"), DEADLINE).await
     });
     let _open_and_silent = listener.accept().await.unwrap();
     drop(listener);

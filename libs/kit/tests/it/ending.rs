@@ -4,9 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, routing::get};
 use service_kit::{NoResponse, Outgoing, bind, http_client, server::DRAIN};
+use testkit::DEADLINE;
 use tokio::{sync::Notify, time::Instant};
 
-use crate::support::{Demo, WITHIN, both_ways, start};
+use crate::support::{Demo, both_ways, start};
 
 /// Stops a service, and returns how long its timers have delayed the end. The clock is paused meanwhile, so the speed of the
 /// machine does not count.
@@ -45,11 +46,11 @@ async fn requests_in_flight_are_answered_before_the_end() {
     for way in [0, 1] {
         let mut demo = start(Router::new().route("/slow", get(slow.clone())));
         let url = both_ways(&demo)[way].clone();
-        let ask = async |path| Outgoing::get(path).send(&http_client(), &url, WITHIN).await;
+        let ask = async |path| Outgoing::get(path).send(&http_client(), &url, DEADLINE).await;
         let end = async {
             entered.notified().await;
             demo.shutdown.cancel();
-            testkit::eventually(WITHIN, "new requests to be refused", async || {
+            testkit::eventually(DEADLINE, "new requests to be refused", async || {
                 matches!(ask("/").await, Err(NoResponse::NotSent(_))).then_some(())
             })
             .await;

@@ -8,10 +8,11 @@ use axum::routing::{get, put};
 use axum::{Json, Router};
 use service_kit::instances::Status;
 use service_kit::{CallError, Hosts, HttpService, Peer, http_client};
+use testkit::DEADLINE;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{WITHIN, both_ways, service, start_with};
+use crate::support::{both_ways, service, start_with};
 
 /// No test ends by this timeout.
 const NEVER: Duration = Duration::from_secs(3600);
@@ -62,7 +63,7 @@ fn statuses(peer: &Peer) -> Vec<Status> {
 }
 
 async fn check_until(peer: &Peer, expected: &[Status]) {
-    testkit::eventually(WITHIN, &format!("{expected:?}"), async || {
+    testkit::eventually(DEADLINE, &format!("{expected:?}"), async || {
         peer.instances().check(&http_client()).await;
         (statuses(peer) == expected).then_some(())
     })
@@ -139,11 +140,11 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         assert_eq!(statuses(&peer)[1], Status::Silent);
 
         one_frozen.modes[1].send_replace(Mode::Well);
-        testkit::eventually(WITHIN, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
+        testkit::eventually(DEADLINE, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
             .await;
     };
     let both = async { tokio::join!(without_choice, with_choice) };
-    tokio::time::timeout(Duration::from_secs(120), both).await.expect("a call still waits");
+    tokio::time::timeout(DEADLINE, both).await.expect("a call still waits");
 }
 
 #[tokio::test]

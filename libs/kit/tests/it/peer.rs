@@ -15,12 +15,13 @@ use axum::{
 };
 use serde_json::{Value, json};
 use service_kit::{CallError, Peer, Problem, RequestFault, http_client};
+use testkit::DEADLINE;
 
-use crate::support::{WITHIN, both_ways, nobody, start};
+use crate::support::{both_ways, nobody, start};
 
 fn peer(urls: &[&str]) -> Peer {
     let urls: Vec<String> = urls.iter().map(|url| (*url).to_owned()).collect();
-    Peer::new(&http_client(), "demo", &urls, WITHIN).unwrap()
+    Peer::new(&http_client(), "demo", &urls, DEADLINE).unwrap()
 }
 
 #[tokio::test]
@@ -65,7 +66,7 @@ async fn a_late_answer_is_unknown_and_its_request_ends() {
         let peer = peer(&[&url]);
         let error = peer.get("/").timeout(Duration::from_millis(100)).send::<()>().await.unwrap_err();
         assert!(matches!(error, CallError::Unknown { .. }), "{error}");
-        testkit::eventually(WITHIN, "the request to end", async || {
+        testkit::eventually(DEADLINE, "the request to end", async || {
             (Arc::strong_count(&requests) == idle).then_some(())
         })
         .await;
@@ -107,7 +108,7 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
     for (url, attempts_so_far) in both_ways(&demo).iter().zip([3, 6]) {
         let peer = peer(&[url]);
         let call = peer.put("/work/1").json(&json!({ "n": 1 }));
-        assert_eq!(call.retry_for::<Value>(WITHIN).await.unwrap().body, json!({ "n": 1 }));
+        assert_eq!(call.retry_for::<Value>(DEADLINE).await.unwrap().body, json!({ "n": 1 }));
         assert_eq!(attempts.load(SeqCst), attempts_so_far);
     }
 }

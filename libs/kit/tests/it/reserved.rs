@@ -7,9 +7,8 @@ use axum::Router;
 use axum::http::Method;
 use service_kit::server::cannot_listen;
 use service_kit::{Hosts, NoResponse, Outgoing, ReservedPort, bind, http_client, serve};
+use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
-
-use crate::support::WITHIN;
 
 #[test]
 fn the_error_for_a_port_says_what_to_change() {
@@ -28,11 +27,11 @@ async fn a_request_to_a_reserved_port_never_reaches_another_program() {
 
     let shutdown = CancellationToken::new();
     let running = serve(bind(addr).unwrap(), Router::new(), Hosts::default(), shutdown.clone());
-    assert_eq!(request.send(&http_client(), &url, WITHIN).await.unwrap().status(), 404);
+    assert_eq!(request.send(&http_client(), &url, DEADLINE).await.unwrap().status(), 404);
     shutdown.cancel();
     running.join().await.unwrap();
 
     let _other_program = TcpListener::bind(addr).unwrap();
-    let sent = request.send(&http_client(), &url, WITHIN).await;
+    let sent = request.send(&http_client(), &url, DEADLINE).await;
     assert!(matches!(sent, Err(NoResponse::NotSent(_))), "{sent:?}");
 }

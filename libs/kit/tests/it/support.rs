@@ -1,13 +1,9 @@
 //! A service on port 0.
 
-use std::time::Duration;
-
 use axum::Router;
 use service_kit::{Faults, Hosts, HttpService, Running, bind, serve};
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi;
-
-pub(crate) const WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(OpenApi)]
 #[openapi(info(title = "demo", version = "1"))]

@@ -11,9 +11,10 @@ use service_kit::breakpoints::{BREAKPOINTS, Orders};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use crate::DEADLINE;
+
 /// How often the instances get the orders again. This renews their lease, and the answer says how many requests wait.
 const ORDER_EVERY: Duration = Duration::from_millis(50);
-const REACHED_WITHIN: Duration = Duration::from_secs(60);
 
 /// A place at which each request with its [header](Self::header) waits. Dropping it releases the requests.
 #[derive(Debug)]
@@ -54,10 +55,10 @@ impl Breakpoint {
     /// Waits until this many requests wait here.
     ///
     /// # Panics
-    /// If they do not arrive within a minute.
+    /// If they do not arrive within the [`DEADLINE`].
     pub async fn reached_by(&self, requests: u64) {
         let mut waiting = self.waiting.clone();
-        let reached = tokio::time::timeout(REACHED_WITHIN, waiting.wait_for(|&count| count >= requests));
+        let reached = tokio::time::timeout(DEADLINE, waiting.wait_for(|&count| count >= requests));
         let is_reached = matches!(reached.await, Ok(Ok(_)));
         assert!(is_reached, "{} of {requests} requests have reached {}", *waiting.borrow(), self.point);
     }

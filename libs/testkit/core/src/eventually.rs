@@ -14,8 +14,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
-/// # use std::time::Duration;
-/// let n = testkit_core::eventually(Duration::from_secs(5), "a number", async || Some(7)).await;
+/// let n = testkit_core::eventually(testkit_core::DEADLINE, "a number", async || Some(7)).await;
 /// assert_eq!(n, 7);
 /// # }
 /// ```

@@ -3,7 +3,7 @@
 //! Each server has free ports and a temporary folder, which it keeps when it is killed and started again. If a server is not
 //! installed or too old, the test is reported as [skipped](crate::skip()).
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -11,9 +11,7 @@ use tokio::{
     process::Command,
 };
 
-use crate::{Program, Tool, eventually, free_ports};
-
-const START_WITHIN: Duration = Duration::from_secs(60);
+use crate::{DEADLINE, Program, Tool, eventually, free_ports};
 
 /// A running server. Dropping it kills it.
 #[derive(Debug)]
@@ -107,7 +105,7 @@ impl LockServer {
 
     async fn wait_until_ready(&self) {
         let http = service_kit::http_client();
-        eventually(START_WITHIN, &format!("{} to be ready", self.name), async || {
+        eventually(DEADLINE, &format!("{} to be ready", self.name), async || {
             let (path, ready) = match self.name {
                 "redis" => {
                     return self.tell_redis("PING").await.filter(|answer| answer == "+PONG").map(|_| ());

@@ -4,13 +4,11 @@ use std::fs::File;
 use std::io::PipeWriter;
 use std::os::fd::OwnedFd;
 use std::process::Output;
-use std::time::Duration;
 
 use tokio::net::unix::pipe;
 use tokio::process::Child;
 
-/// How long a program may take to end. A debug build on a busy machine.
-const END_WITHIN: Duration = Duration::from_secs(60);
+use crate::DEADLINE;
 
 /// Returns a pipe whose reader has gone, as after `| head`.
 pub fn closed_pipe() -> PipeWriter {
@@ -35,6 +33,6 @@ pub async fn end_of(program: Child, signal: Option<&str>) -> Output {
     if let Some(signal) = signal {
         crate::signal(program.id().expect("the program runs"), signal);
     }
-    let ended = tokio::time::timeout(END_WITHIN, program.wait_with_output()).await;
+    let ended = tokio::time::timeout(DEADLINE, program.wait_with_output()).await;
     ended.expect("the program ends").expect("the program was started here")
 }

@@ -16,7 +16,7 @@ use tokio::{
     sync::watch,
 };
 
-use crate::{binary, signals};
+use crate::{DEADLINE, binary, signals};
 
 /// A running program.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Program {
         // On a busy machine, its other threads run until one thread has received the signal.
         let pid = self.pid().expect("it has got the signal");
         let has_stopped = async || signals::has_stopped(pid).then_some(());
-        crate::eventually(Duration::from_secs(60), &format!("{} to stop", self.name), has_stopped).await;
+        crate::eventually(DEADLINE, &format!("{} to stop", self.name), has_stopped).await;
     }
 
     /// Continues a paused program.

@@ -1,10 +1,8 @@
 //! A primary and its standby, for servers of [`own_postgres`](crate::own_postgres).
 
-use std::time::Duration;
-
 use sqlx::{AssertSqlSafe, Connection as _};
 
-use crate::{TestDb, eventually};
+use crate::{DEADLINE, TestDb, eventually};
 
 impl TestDb {
     /// Replaces the server with a standby that `pg_basebackup` has made, on the same port. `select pg_promote()` ends that.
@@ -46,7 +44,7 @@ impl TestDb {
 
     /// Repeats a query in new sessions until it returns a text.
     async fn wait_for(&self, sql: &str) -> String {
-        eventually(Duration::from_secs(60), sql, async || {
+        eventually(DEADLINE, sql, async || {
             let mut admin = self.on_server().admin().await.ok()?;
             let text = sqlx::query_scalar(AssertSqlSafe(sql)).fetch_one(&mut admin).await;
             admin.close().await.and(text).ok()

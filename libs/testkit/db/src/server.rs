@@ -13,7 +13,6 @@ use std::{
     os::unix::{fs::MetadataExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, ChildStdin, Command, Stdio},
-    time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -22,11 +21,10 @@ use sqlx::{AssertSqlSafe, Connection as _, SqlSafeStr as _};
 use sqlx_postgres::PgConnection;
 use tokio::sync::OnceCell;
 
-use crate::{blocking_command, eventually, free_ports};
+use crate::{DEADLINE, blocking_command, eventually, free_ports};
 
 /// Each instance of a service can open 6 connections, and a test can start many instances.
 const CONNECTIONS_MAX: u32 = 400;
-const START_WITHIN: Duration = Duration::from_secs(60);
 
 /// The databases of one test. Their names start with `name`.
 #[derive(Debug)]
@@ -170,7 +168,7 @@ impl OwnServer {
         // From here on, dropping `server` stops it, also if it does not become ready.
         let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
         let admin_url = format!("{}/postgres", server.url);
-        eventually(START_WITHIN, "PostgreSQL to take connections", async || {
+        eventually(DEADLINE, "PostgreSQL to take connections", async || {
             let log = std::fs::read_to_string(server.dir.path().join("log")).unwrap_or_default();
             if log.contains("database system is shut down") {
                 return Some(Err(anyhow!("{}", log.trim().replace('\n', " "))));

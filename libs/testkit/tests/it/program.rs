@@ -1,8 +1,6 @@
 //! Tests starting, pausing and killing programs.
 
-use std::time::Duration;
-
-const WITHIN: Duration = Duration::from_secs(20);
+use testkit::DEADLINE;
 
 fn shell(script: &str) -> testkit::Program {
     let mut command = testkit::command("sh");
@@ -13,29 +11,29 @@ fn shell(script: &str) -> testkit::Program {
 #[tokio::test]
 async fn a_program_says_when_it_is_ready() {
     let mut program = shell("echo starting; echo ready http://127.0.0.1:1; exec sleep 600");
-    assert_eq!(program.ready(WITHIN).await, "http://127.0.0.1:1");
+    assert_eq!(program.ready(DEADLINE).await, "http://127.0.0.1:1");
     program.kill().await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "ended before it was ready")]
 async fn a_program_that_ends_early_fails_the_test_at_once() {
-    shell("echo no").ready(WITHIN).await;
+    shell("echo no").ready(DEADLINE).await;
 }
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_paused_program_continues() {
     let mut program = shell("trap 'exit 7' TERM; echo ready go; while :; do sleep 0.05; done");
-    program.ready(WITHIN).await;
+    program.ready(DEADLINE).await;
     program.pause().await;
     let state = format!("/proc/{}/stat", program.pid().unwrap());
-    testkit::eventually(WITHIN, "the process to be stopped", async || {
+    testkit::eventually(DEADLINE, "the process to be stopped", async || {
         std::fs::read_to_string(&state).ok()?.contains(") T ").then_some(())
     })
     .await;
     program.resume().await;
-    assert_eq!(program.terminate(WITHIN).await.code(), Some(7));
+    assert_eq!(program.terminate(DEADLINE).await.code(), Some(7));
 }
 
 #[tokio::test]
@@ -44,7 +42,7 @@ async fn a_dropped_program_is_killed() {
     let program = shell("exec sleep 600");
     let proc = format!("/proc/{}/stat", program.pid().unwrap());
     drop(program);
-    testkit::eventually(WITHIN, "the process to be gone", async || {
+    testkit::eventually(DEADLINE, "the process to be gone", async || {
         // `Z`: the process was killed, but its parent has not noticed it yet.
         let stat = std::fs::read_to_string(&proc).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z ")).then_some(())

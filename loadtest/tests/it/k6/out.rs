@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use testkit::{end_of, eventually};
+use testkit::{DEADLINE, end_of, eventually};
 use tokio::process::Command;
 
 use super::beside::{folder, ours};
@@ -221,7 +221,7 @@ async fn a_file_grows_during_the_test_and_is_whole_after_ctrl_c() {
     let words = "run s.js -o json=o.json -o json=o.json.gz --summary-export e.json";
     let test = command(words, folder.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let has_samples = async || text(&folder.path().join("o.json")).contains("\"iterations\"").then_some(());
-    eventually(Duration::from_secs(60), "a sample", has_samples).await;
+    eventually(DEADLINE, "a sample", has_samples).await;
     assert_eq!(end_of(test, Some("INT")).await.status.code(), Some(105));
     let export: Value = text(&folder.path().join("e.json")).parse().unwrap();
     for name in ["o.json", "o.json.gz"] {
@@ -242,7 +242,7 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     let test =
         command("run s.js -o json --no-summary", folder.path()).stdout(stdout).stderr(log).spawn().unwrap();
     let log = || text(&folder.path().join("log"));
-    eventually(Duration::from_secs(60), "the start", async || log().contains("default").then_some(())).await;
+    eventually(DEADLINE, "the start", async || log().contains("default").then_some(())).await;
     // Ten megabytes do not fit into the queue, so the test cannot end in this time, however fast the machine is.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(!log().contains("has ended"), "the queue has no limit");

@@ -1,10 +1,9 @@
 //! The last screen of a sale: its sentences, and figures that mean what they say.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::json;
-use testkit::{end_of, eventually};
+use testkit::{DEADLINE, end_of, eventually};
 
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, report, run, says};
@@ -112,7 +111,7 @@ async fn after_ctrl_c_a_threshold_is_incomplete_unless_the_rest_of_the_sale_coul
         let mut command = command(&format!("{words} {}", toy.base()), out.path());
         let sale = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         // The first sale is the one that tests the strategy.
-        eventually(Duration::from_secs(60), "a sale", async || (toy.sales() > 1).then_some(())).await;
+        eventually(DEADLINE, "a sale", async || (toy.sales() > 1).then_some(())).await;
         assert_eq!(end_of(sale, Some("INT")).await.status.code(), Some(status), "{rule}");
         let result = &report(out.path())["result"];
         assert_eq!(result["checks"][0]["verdict"], verdict, "{rule}");

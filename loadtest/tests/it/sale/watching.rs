@@ -5,16 +5,14 @@ use std::fs::File;
 use std::io::Read as _;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-use testkit::{end_of, eventually};
+use testkit::{DEADLINE, end_of, eventually};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::toy::{Defect, ToyShop};
 use crate::{command, for_each_at_once, loadtest, report};
 
-const WITHIN: Duration = Duration::from_secs(60);
 const ERASE_BELOW: &str = "\r\x1b[J";
 
 /// Runs a sale in a terminal, with a shop that oversells. Presses Ctrl-C when the terminal has got the text, if there is one.
@@ -39,7 +37,7 @@ async fn in_terminal(flags: &str, until: Option<&str>) -> String {
     });
     let text = || String::from_utf8_lossy(&bytes.lock().unwrap()).into_owned();
     if let Some(until) = until {
-        eventually(WITHIN, until, async || text().contains(until).then_some(())).await;
+        eventually(DEADLINE, until, async || text().contains(until).then_some(())).await;
     }
     end_of(sale, until.map(|_| "INT")).await;
     reader.await.unwrap();
@@ -131,7 +129,8 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         let (client, has_read) = (service_kit::http_client(), Cell::new(false));
         let browse = async || {
             let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
-            let page = eventually(WITHIN, "the dashboard", async || get("/").await?.text().await.ok()).await;
+            let page =
+                eventually(DEADLINE, "the dashboard", async || get("/").await?.text().await.ok()).await;
             assert!(page.contains("<script") && !page.contains("src=\"http"), "{page}");
             let stream = get("/api/v1/events").await;
             has_read.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));

@@ -69,8 +69,6 @@ fn a_wrong_request_is_explained() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn no_process_is_left_after_a_verdict_or_a_signal() {
-    use std::time::Duration;
-
     use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
     let children = "sleep 60 & echo $! >>pids; echo $(setsid sh -c 'sleep 60 >&2 & echo $!') >>pids";
@@ -92,7 +90,7 @@ async fn no_process_is_left_after_a_verdict_or_a_signal() {
         let folder = Folder::new();
         let mut judge = folder.command("1 -- sh -c").arg(format!("{children}; wait")).spawn().unwrap();
         let started = async || (folder.read("pids").lines().count() == 4).then_some(());
-        testkit::eventually(Duration::from_secs(60), "both copies run", started).await;
+        testkit::eventually(testkit::DEADLINE, "both copies run", started).await;
         kill_process(Pid::from_child(&judge), signal).unwrap();
         assert_eq!(judge.wait().unwrap().code(), Some(3));
         none_is_left(&folder);

@@ -2,9 +2,9 @@
 
 use std::fs::File;
 use std::os::unix::process::CommandExt as _;
-use std::time::Duration;
 
 use clap::CommandFactory as _;
+use testkit::DEADLINE;
 
 use crate::support::{Folder, Run};
 
@@ -113,7 +113,7 @@ async fn watch_judges_again_after_a_change() {
         command.stderr(File::create(folder.path("log")).unwrap()).kill_on_drop(true).spawn().unwrap();
     let shows = async |text: &str| {
         let look = async || folder.read("log").contains(text).then_some(());
-        testkit::eventually(Duration::from_secs(60), text, look).await;
+        testkit::eventually(DEADLINE, text, look).await;
     };
     shows("status 5").await;
     folder.write("helper.sh", "exit 6");

@@ -9,11 +9,9 @@ use std::time::Duration;
 
 use sqlx::{AssertSqlSafe, Column as _, Connection as _, Row as _};
 use sqlx_postgres::PgConnection;
-use testkit::TestDb;
+use testkit::{DEADLINE, TestDb};
 use tokio::sync::Notify;
 use tokio::time::timeout;
-
-use crate::support::SOON;
 
 /// After this time, PostgreSQL is asked whether a step waits for a lock.
 const ASK_AFTER: Duration = Duration::from_millis(1);
@@ -155,7 +153,7 @@ impl Stage {
         let [(first, first_pid), (second, second_pid)] = &mut self.connections;
         let direct = direct(&mut self.observer, orders, &progress, [*first_pid, *second_pid]);
         let all = async { tokio::join!(run(0, first), run(1, second), direct) };
-        let (first, second, ()) = timeout(SOON, all).await.expect("both programs end");
+        let (first, second, ()) = timeout(DEADLINE, all).await.expect("both programs end");
         [first, second]
     }
 }
