@@ -14,6 +14,8 @@
 //! That table is about seats. Checkout and billing protect the money with [`Guards::enter_charge`] and a [`fence`].
 //!
 //! Enter before you take a database connection. Otherwise the requests that wait for a lock occupy all connections.
+//!
+//! This crate is internal: it is not offered to other programs.
 
 #![allow(missing_docs, reason = "a name that says everything needs no comment")]
 

@@ -147,6 +147,7 @@ impl Strategy {
     }
 
     /// The earlier name of [`Strategy::never_oversells`].
+    #[deprecated(since = "0.8.0", note = "use `never_oversells`")]
     pub fn promises(self) -> bool {
         self.never_oversells()
     }
@@ -236,6 +237,7 @@ impl ChargeStrategy {
     }
 
     /// The earlier name of [`ChargeStrategy::never_charges_twice`].
+    #[deprecated(since = "0.8.0", note = "use `never_charges_twice`")]
     pub fn promises(self) -> bool {
         self.never_charges_twice()
     }

@@ -16,6 +16,8 @@
 //! | `domain/` | decides |
 //! | `store/` | SQL |
 //! | `workers/` | settles payments with an unknown outcome |
+//!
+//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod domain;

@@ -8,6 +8,8 @@
 //! * The gateway does not know purchases. It recognizes a retry by its idempotency key only; a new key is a new charge.
 //! * Its answers can be late, lost, or a 5xx. The test cards (`domain/card.rs`) cause that, and so do the fault points
 //!   `gateway.before-charge` and `gateway.after-charge`.
+//!
+//! This crate is internal: it is not offered to other programs.
 
 mod config;
 mod domain;
